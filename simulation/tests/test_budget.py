@@ -1,6 +1,11 @@
 """Tests `Budget`, which decides whether a simulated crash or disk loss leaves every partition an intact replica.
 
 A "torn" crash is a power cut that loses unsynced writes, and a "wipe" replaces a host's disk with an empty one.
+
+The simulation injects only faults that replication must survive; that limit is the budget. A "process" crash loses no data.
+`allows` asks whether a crash is within the budget, `died` records one and returns the same answer, and `exceeded` counts those
+that were not. `settle` counts hosts that are back in the ISR as intact again. The ELR (eligible leader replicas, KIP-966) are
+replicas outside the ISR that still have all committed records.
 """
 
 from uuid import UUID
@@ -35,7 +40,7 @@ def test_any_number_of_process_crashes_is_allowed(victim: int) -> None:
 
 def test_only_one_disk_may_be_wiped_at_a_time_even_if_everything_is_fsynced() -> None:
     lab = Lab(isr=(1,))
-    lab.budget.unlimited = True
+    lab.budget.unlimited = True  # Every record is fsynced, so any power cut is allowed.
     assert [lab.budget.allows_wipe(lab.hosts[node_id]) for node_id in IDS] == [False, True, True]
     lab.budget.wipe(lab.hosts[2])
     assert not lab.budget.allows_wipe(lab.hosts[3])
@@ -49,7 +54,7 @@ def test_power_cut_is_allowed_only_if_another_replica_is_in_the_isr_or_elr() -> 
     lab = Lab(isr=(1,), elr=(3,))
     assert lab.budget.allows(lab.hosts[1], "torn")
     lab.hosts[3].ready = False
-    assert lab.budget.allows(lab.hosts[1], "torn"), "the election waits for 3"
+    assert lab.budget.allows(lab.hosts[1], "torn"), "host 3 is down but intact, and the election waits for it"
     lab.partition.elr = ()
     assert not lab.budget.allows(lab.hosts[1], "torn")
 
@@ -59,14 +64,14 @@ def test_host_that_lost_power_counts_as_intact_only_after_rejoining_the_isr() ->
     lab.budget.died(lab.hosts[1], "torn")
     lab.hosts[1].ready = False
     lab.partition.isr = (2, 3)
-    assert lab.budget.allows(lab.hosts[2], "torn"), "3 is there"
+    assert lab.budget.allows(lab.hosts[2], "torn"), "host 3 is still intact and in the ISR"
     lab.partition.isr = (2,)
-    assert lab.budget.allows(lab.hosts[2], "process"), "its log stays intact"
+    assert lab.budget.allows(lab.hosts[2], "process"), "a process crash leaves the log of host 2 intact"
     assert not lab.budget.allows(lab.hosts[2], "torn")
-    assert lab.budget.allows(lab.hosts[3], "torn"), "it is not needed"
+    assert lab.budget.allows(lab.hosts[3], "torn"), "host 3 is outside the ISR, so its data is not needed"
     lab.hosts[1].ready = True
     lab.budget.settle()
-    assert not lab.budget.allows(lab.hosts[2], "torn"), "it is up, and not in the ISR"
+    assert not lab.budget.allows(lab.hosts[2], "torn"), "host 1 is up, but not yet back in the ISR"
     lab.partition.isr = (2, 1)
     lab.budget.settle()
     assert lab.budget.allows(lab.hosts[2], "torn")

@@ -1,4 +1,11 @@
-"""Runs simulated clusters under random faults. A run raises if an invariant (`cluster_oracle`, `audit`) is violated."""
+"""Runs simulated clusters under random faults. A run raises if an invariant (`cluster_oracle`, `audit`) is violated.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
+run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
+tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
+destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. Only the kind
+"cluster-beyond" may do that.
+"""
 
 from statistics import median
 
@@ -12,7 +19,7 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 # These kinds include every fault that replication must survive. Scripts and shorter runs cover the others in the full tier.
 FULL = ("cluster-pipelined", "cluster-disk", "cluster-five")
 RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="full" if kind in FULL else "soak")]
-# Records with acks=all. Most runs have thousands; one whose ISRs were too small for most of the time goes on until it has enough.
+# Counts of records acknowledged with acks=all. Most runs have thousands. A run with too few is extended until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500
 
 
@@ -31,16 +38,16 @@ def test_cluster_keeps_all_invariants_under_random_faults(kind: str, seed: int) 
     # Check that the run exercised enough. A fresh seed may happen to give a quiet run.
     if seed == FIXED_SEED:
         assert sum(outcome.struck.values()) >= 10
-        assert outcome.written >= 500
+        assert outcome.written >= 500  # Also counts records that only the leader acknowledged.
         assert outcome.commits >= 20
-        assert outcome.checks >= 10
+        assert outcome.checks >= 10  # Rounds of the client that inspects the cluster.
         assert outcome.topics >= 3
 
 
 @pytest.mark.timeout(900)  # on a busy machine
 @pytest.mark.soak  # a median needs many runs
 def test_median_run_has_enough_records_acknowledged_by_all_replicas() -> None:
-    outcomes = [checked_run(*case.values) for case in RUNS if case.values[1] == FIXED_SEED]
+    outcomes = [checked_run(*case.values) for case in RUNS if case.values[1] == FIXED_SEED]  # `values` is (kind, seed).
     assert median(outcome.acknowledged for outcome in outcomes) >= ACKNOWLEDGED_MEDIAN_MIN
 
 

@@ -1,4 +1,10 @@
-"""Tests a single simulated broker on a full, slow or failing disk: which requests fail, which continue, and when it exits."""
+"""Tests a single simulated broker on a full, slow or failing disk: which requests fail, which continue, and when it exits.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. The `Oracle`
+records what clients were promised and what they read. A `Script` is a generator that a simulated client runs. `host.incarnations`
+counts the broker's starts, and `host.fatal` lists its fatal errors. The reserve is disk space that the broker sets aside, so that
+it can still write metadata and offsets on a full disk.
+"""
 
 from uuid import UUID
 
@@ -26,7 +32,7 @@ class Lab:
         self.simulation.watchers.append(self.oracle)
         self.host: Host = self.simulation.add_host(BROKER, 1, SETTINGS)
         self.admin = Admin(self.simulation, self.oracle, "admin", BROKER)
-        self.made: dict[str, UUID] = {}
+        self.made: dict[str, UUID] = {}  # The ids of the topics whose creation was confirmed.
         self.host.start()
         self.make_topic("article-topic")
         self.run(2 * SECOND_MS)
@@ -61,6 +67,7 @@ class Lab:
 
     @property
     def read(self) -> int:
+        """The number of records that the consumer has processed."""
         return sum(len(offsets) for offsets in self.oracle.processed.get("mail", {}).values())
 
 
@@ -75,7 +82,8 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> Non
     lab.run(20 * SECOND_MS)
     assert lab.acknowledged == before
     assert set(lab.producer.refused) == {ErrorCode.KAFKA_STORAGE_ERROR}
-    assert lab.read == before, "what stands there is read"
+    assert lab.read == before, "the records that were stored before the disk filled up must be read"
+    # `doing` is what the client waits for.
     assert (late.doing, bool(lab.oracle.processed["late"])) == ("records", True), "the reserve has room for a new group"
     assert lab.host.incarnations == 1
     lab.host.storage.capacity_bytes = None
@@ -138,7 +146,7 @@ def test_slow_fsync_delays_topic_creation_but_not_producers() -> None:
     lab.run(2 * SECOND_MS)
     assert lab.acknowledged > before
     assert lab.read >= before
-    assert "comment-topic" not in lab.made, "it is not answered before it is durable"
+    assert "comment-topic" not in lab.made, "the creation must not be confirmed before it is durable"
     lab.run(10 * SECOND_MS)
     assert "comment-topic" in lab.made
     assert lab.host.incarnations == 1
@@ -146,7 +154,7 @@ def test_slow_fsync_delays_topic_creation_but_not_producers() -> None:
 
 def test_failed_fsync_stops_the_broker_with_an_error_that_names_the_file() -> None:
     lab = Lab()
-    lab.host.restart_after_ms = None
+    lab.host.restart_after_ms = None  # No automatic restart.
     lab.host.storage.fail_fsync = True
     lab.run(10 * SECOND_MS)
     assert lab.host.broker is None
@@ -160,7 +168,7 @@ def test_failed_fsync_stops_the_broker_with_an_error_that_names_the_file() -> No
     lab.host.start()
     lab.run(10 * SECOND_MS)
     assert lab.host.ready
-    assert lab.acknowledged > before, "another start, on a mended disk, goes on"
+    assert lab.acknowledged > before, "after a restart on a repaired disk, writes must succeed again"
 
 
 def test_failed_write_stops_the_broker_with_an_error_that_names_the_file() -> None:

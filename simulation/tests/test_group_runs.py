@@ -1,6 +1,12 @@
 """Runs simulated consumer groups and share groups under random faults. A run raises if it violates an invariant.
 
 `DANGEROUS` names the rare events, as counted in `Outcome.occurrences`, that the runs must exercise to be meaningful.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
+run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
+tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
+destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. `never_occurred`
+tries seed after seed, and returns the events that no run had.
 """
 
 import pytest
@@ -12,6 +18,8 @@ from .seeds import never_occurred, outcome_of, seeds
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SEEDS_MAX = 10
 RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="quick" if kind in (CONSUMER_GROUPS, SHARE_GROUPS) else "full")]
+# Epochs -1 and -2 are a member's final and a static member's temporary leave (KIP-848). The last three lines are about share
+# groups (KIP-932), where a record is "used up" when it reaches its delivery limit.
 DANGEROUS = (
     *("coordinator move", "truncation by epoch", "__consumer_offsets compacted", "response lost", "topic grown"),
     *("partitions revoked", "classic member assigned", "member superseded"),

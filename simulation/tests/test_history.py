@@ -1,13 +1,20 @@
-"""Tests that `History`, the simulation's record of Kafka transactions, raises InvariantBroken on contradictory observations."""
+"""Tests that `History`, the simulation's record of Kafka transactions, raises InvariantBroken on contradictory observations.
+
+In the simulation, workers read input records and write outputs in transactions. `history.begin({partition: input offsets})`
+starts a transaction, and `transaction.add(place, key, text)` gives it an output. `ended` records the outcome that a `witness` (a
+client or a disk) saw, `stored` the offset at which an output was found, and `identified` a (producer id, epoch) that a
+coordinator gave out, which fences all earlier epochs.
+"""
 
 import pytest
 from simulation.oracle import InvariantBroken
 from simulation.transactions.history import History, Identity, Transaction
 
-PLACE = ("outputs", 0)
+PLACE = ("outputs", 0)  # The topic and partition of the outputs.
 
 
 def committed(history: History, offsets: range) -> Transaction:
+    """Record a committed transaction that has processed these input offsets of partition 0."""
     transaction = history.begin({0: offsets})
     transaction.commit_asked = True
     history.ended(transaction, committed=True, witness="its coordinator")
@@ -18,6 +25,7 @@ def test_transaction_seen_as_both_committed_and_aborted_is_a_violation() -> None
     history = History()
     transaction = committed(history, range(2))
     history.ended(transaction, committed=True, witness="a reader")
+    # The commit counts once. The committed input offset is 2 in partition 0, and still 0 in partition 1.
     assert (history.occurred["transaction committed"], history.committed_offset(0), history.committed_offset(1)) == (1, 2, 0)
     with pytest.raises(InvariantBroken, match="txn-0 is aborted for a replica, and committed for its coordinator"):
         history.ended(transaction, committed=False, witness="a replica")

@@ -2,6 +2,10 @@
 
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. The patterns
+quote the simulation's messages, in which "stands at" means "is at offset".
 """
 
 from collections.abc import Callable
@@ -29,6 +33,7 @@ METADATA_DIRECTORY = "__cluster_metadata"
 
 
 def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
+    """The broker acknowledges a batch at once, and appends it only LATE_MS later."""
     append = ReplicaManager.append
 
     def hasty(self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None) -> AppendInfo:
@@ -44,10 +49,11 @@ def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
 
 
 def torn_tail_stays(patch: pytest.MonkeyPatch) -> None:
+    """Recovery after a crash does not truncate a half-written batch at the end of a segment."""
     recover = Segment.recover_in_steps
 
     def careless(self: Segment, *arguments: Any) -> Any:
-        yield
+        yield  # The replaced function is a generator that works in steps.
         with pytest.MonkeyPatch.context() as inner:
             inner.setattr(LogFile, "truncate", lambda file, size: None)
             return finish(recover(self, *arguments))
@@ -56,6 +62,8 @@ def torn_tail_stays(patch: pytest.MonkeyPatch) -> None:
 
 
 def producers_are_forgotten(patch: pytest.MonkeyPatch) -> None:
+    """A restart loads no producer state, so a retried batch is stored twice."""
+
     def nobody(*arguments: Any, **options: Any) -> Any:
         yield
         return ProducerState(), False
@@ -101,10 +109,12 @@ def claim_durable(log: PartitionLog, end_offset: int) -> None:
 
 
 def clean_marker_without_fsync(patch: pytest.MonkeyPatch) -> None:
+    """A clean shutdown writes its marker file without fsyncing the logs, so the next start trusts data that may be lost."""
     patch.setattr(SimulatedStorage, "fsync_all", lambda self, paths: None)
 
 
 def committed_offsets_are_not_read_again(patch: pytest.MonkeyPatch) -> None:
+    """After a restart the group coordinator loads nothing from its log."""
     patch.setattr(NodeCoordinatorLog, "read_batches", lambda self, partition: iter(()))
 
 
@@ -114,11 +124,13 @@ def high_watermark_stands_still(patch: pytest.MonkeyPatch) -> None:
 
 
 def deleted_topics_come_back(patch: pytest.MonkeyPatch) -> None:
+    """The controller confirms a deletion without deleting the topic."""
+
     def deletes_nothing(request: DeleteTopicsRequest, context: Any) -> Any:
         results = [DeletableTopicResult(name="", topic_id=topic.topic_id) for topic in request.topics]
         return Result(DeleteTopicsResponse(responses=results))
 
-    decisions: dict[Any, Any] = DECISIONS
+    decisions: dict[Any, Any] = DECISIONS  # The controller's table of request handlers.
     patch.setitem(decisions, DeleteTopicsRequest, (deletes_nothing, decisions[DeleteTopicsRequest][1]))
 
 

@@ -10,6 +10,10 @@ Two obvious bugs are harmless because the broker has a second line of defence, s
 - Counting fetches of an earlier incarnation as those of the new one (KIP-903) does no harm alone: such a replica has left the ISR
   by its registration, and its first fetch reports its log end. The planted bug is a controller that mistakes a new incarnation
   for the old one.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. Three of the bugs
+are imported from `simulation.planted`.
 """
 
 import socket
@@ -49,7 +53,7 @@ from tinykraft_wire.record.records import iter_records
 from .biting import Plant, assert_found, with_seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-COMPACTION_STAYS = Compaction._stays
+COMPACTION_STAYS = Compaction._stays  # The unpatched method that decides whether compaction keeps a record.
 
 
 def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
@@ -109,6 +113,7 @@ def followers_forget_producers(patch: pytest.MonkeyPatch) -> None:
 
 
 def the_coordinator_answers_before_commit(patch: pytest.MonkeyPatch) -> None:
+    """The group coordinator confirms an offset commit before its record is replicated."""
     patch.setattr(NodeCoordinatorLog, "when_committed", lambda self, partition, done: done(ErrorCode.NONE))
 
 
@@ -128,11 +133,13 @@ def loading_ends_at_a_gap(patch: pytest.MonkeyPatch) -> None:
 
 
 def more_is_deleted_than_was_asked_for(patch: pytest.MonkeyPatch) -> None:
+    """DeleteRecords ignores the requested offset, and deletes as much as it can."""
     delete = ReplicaManager.delete_before
     patch.setattr(ReplicaManager, "delete_before", lambda self, partition, offset: delete(self, partition, 2**62))
 
 
 def a_leader_goes_on_in_the_epoch_before(patch: pytest.MonkeyPatch) -> None:
+    """A new leader stamps its batches with the previous leader epoch."""
     append = PartitionLog.append_as_leader
 
     def stale(self: PartitionLog, buffer: Any, leader_epoch: int, now_ms: int, *rest: Any) -> Any:
@@ -143,6 +150,7 @@ def a_leader_goes_on_in_the_epoch_before(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_new_incarnation_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) -> None:
+    """The controller takes a restarted broker process (a new incarnation) for the old one, and gives it no new broker epoch."""
     register = brokers.register
 
     def blind(request: Any, context: Any) -> Any:
@@ -179,6 +187,7 @@ def a_late_fetch_takes_the_partition_from_the_live_session(patch: pytest.MonkeyP
 
 
 def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> None:
+    """The controller does not fence brokers without a session, so a copy of a cluster contacts the original's brokers."""
     patch.setattr(brokers, "_fence_unheard", lambda context, decided: [])
 
 
@@ -199,7 +208,7 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
 
 def stale_probe_results_fence_brokers(patch: pytest.MonkeyPatch) -> None:
     """A new controller fences the brokers that its node could not reach earlier, without probing them again."""
-    patch.setattr(failure_detector.FailureDetector, "confirm", failure_detector.FailureDetector._closed)
+    patch.setattr(failure_detector.FailureDetector, "confirm", failure_detector.FailureDetector._declare_dead)
 
 
 def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:
@@ -255,6 +264,7 @@ def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Cleaning, "_has_room", lambda self, cleaned, segment: False)
 
 
+# The messages by which the simulation reports that committed data was lost. "Stands at" means "is at offset".
 LOST = "|".join(
     (
         "is committed at .* of the ISR has",

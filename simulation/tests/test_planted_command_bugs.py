@@ -2,6 +2,12 @@
 
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
+
+`rebalance` spreads replicas evenly over the brokers, and `decommission` moves all replicas off one broker. Both throttle
+replication while they run, and must restore the operator's own throttle settings afterwards.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern.
 """
 
 import contextlib
@@ -20,6 +26,8 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 
 
 def moves_to_a_leaving_broker_are_cancelled(patch: pytest.MonkeyPatch) -> None:
+    """A move in progress is cancelled instead of given a new target, which can drop the only in-sync replica."""
+
     def cancelling(node: Any, targets: Any, **options: Any) -> list[str]:
         moving = list_moves(node)
         return reassign(node, {key: None if key in moving else target for key, target in targets.items()}, **options)
@@ -28,14 +36,17 @@ def moves_to_a_leaving_broker_are_cancelled(patch: pytest.MonkeyPatch) -> None:
 
 
 def hidden_topics_are_taken_for_absent(patch: pytest.MonkeyPatch) -> None:
+    """`decommission` calls a broker empty although ACLs may hide some of its topics from the command."""
     patch.setattr("tinykraft.cli.commands.replicas.decommission.may_hide_topics", lambda cluster: False)
 
 
 def every_throttled_replica_is_removed(patch: pytest.MonkeyPatch) -> None:
+    """The clean-up takes every entry in the lists of throttled replicas for its own, also those that the operator set."""
     patch.setattr(move_throttle, "OWN_ENTRY", re.compile(r"([0-9]+):[0-9]+"))
 
 
 def overwritten_rates_are_forgotten(patch: pytest.MonkeyPatch) -> None:
+    """The command notes a throttle rate that it overwrites as "was unset", and so cannot restore it."""
     changes = move_throttle.rate_changes
 
     def forgetting(settings: Any, rate: int | None) -> Any:
@@ -45,6 +56,7 @@ def overwritten_rates_are_forgotten(patch: pytest.MonkeyPatch) -> None:
 
 
 def new_replicas_join_without_an_fsync(patch: pytest.MonkeyPatch) -> None:
+    """A new replica completes a move before its copy is on disk."""
     follow = Partition.follow
 
     def hasty(self: Partition, image: Any) -> None:
@@ -55,6 +67,7 @@ def new_replicas_join_without_an_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def half_copied_replicas_are_elected(patch: pytest.MonkeyPatch) -> None:
+    """An unclean election may choose a new replica that is still copying the log."""
     choice = PartitionChange._unclean_choice
 
     def any_replica(self: PartitionChange) -> int:

@@ -2,6 +2,10 @@
 
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. In a share group,
+the "holder" of a record is the member that has its acquisition lock.
 """
 
 from dataclasses import replace
@@ -54,10 +58,12 @@ def revocations_have_no_timeout(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_new_coordinator_starts_no_sessions(patch: pytest.MonkeyPatch) -> None:
+    """After a failover no session timers are started, so a dead member is never removed."""
     patch.setattr(ModernMembership, "on_loaded", lambda self, group: None)
 
 
 def a_load_takes_the_first_record_of_a_key(patch: pytest.MonkeyPatch) -> None:
+    """A coordinator that loads its log keeps the oldest record of each key instead of the newest."""
     replay = Shard.replay
 
     def first(self: Shard, record: Any, producer_id: int) -> None:
@@ -68,6 +74,7 @@ def a_load_takes_the_first_record_of_a_key(patch: pytest.MonkeyPatch) -> None:
 
 
 def new_partitions_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
+    """The hash that triggers a new assignment ignores the number of partitions."""
     patch.setattr(ModernMembership, "metadata_hash", lambda self, topics: len(topics))
 
 
@@ -79,7 +86,7 @@ def an_upgrade_forgets_what_classic_members_own(patch: pytest.MonkeyPatch) -> No
 
 
 def a_renewed_lock_expires(patch: pytest.MonkeyPatch) -> None:
-    """The renewal is confirmed, and changes nothing."""
+    """The renewal of an acquisition lock is confirmed, but does not extend the lock."""
     acknowledge = SharePartition.acknowledge
 
     def deaf(self: SharePartition, member_id: str, batches: Any, now_ms: int) -> bool:
@@ -96,11 +103,13 @@ def locks_never_end(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_new_leader_knows_only_the_start_offset(patch: pytest.MonkeyPatch) -> None:
+    """A new leader forgets which records after the start offset were already acknowledged."""
     load = SharePartition.__init__
     patch.setattr(SharePartition, "__init__", lambda self, stored, rules: load(self, stored._replace(batches=()), rules))
 
 
 def a_new_leader_takes_what_was_locked_for_finished(patch: pytest.MonkeyPatch) -> None:
+    """A new leader skips the unacknowledged records that precede the first stored batch."""
     load = SharePartition.__init__
 
     def skipping(self: SharePartition, stored: Any, rules: Any) -> None:
@@ -110,11 +119,13 @@ def a_new_leader_takes_what_was_locked_for_finished(patch: pytest.MonkeyPatch) -
 
 
 def a_replaced_leader_may_write(patch: pytest.MonkeyPatch) -> None:
+    """The share coordinator ignores the leader epoch of a write."""
     led_by = ShareStateShard._led_by
     patch.setattr(ShareStateShard, "_led_by", lambda self, key, leader_epoch: led_by(self, key, UNSET))
 
 
 def a_share_coordinator_loads_only_snapshots(patch: pytest.MonkeyPatch) -> None:
+    """Loading skips the update records that follow a snapshot of the share state."""
     replay = ShareStateShard.replay
 
     def compacted(self: ShareStateShard, record: Any, producer_id: int) -> None:
@@ -125,6 +136,7 @@ def a_share_coordinator_loads_only_snapshots(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_released_record_is_archived(patch: pytest.MonkeyPatch) -> None:
+    """A record that should become available again is never delivered again."""
     outcome = SharePartition._outcome
     patch.setattr(
         SharePartition, "_outcome", lambda *arguments: ARCHIVED if outcome(*arguments) is AVAILABLE else outcome(*arguments)

@@ -2,6 +2,10 @@
 
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. "Roles" are
+broker and controller. Voters are the members of the KRaft quorum, and observers only fetch its log.
 """
 
 from dataclasses import replace
@@ -49,6 +53,7 @@ def moves_do_not_wait_for_new_replicas(patch: pytest.MonkeyPatch) -> None:
 
 
 def dropping_a_replica_keeps_the_leader_epoch(patch: pytest.MonkeyPatch) -> None:
+    """The change that drops a replica does not set the leader field, so the leader epoch is not raised."""
     note = PartitionChange._note_assignment
 
     def quiet(self: PartitionChange, made: Any) -> None:
@@ -60,6 +65,7 @@ def dropping_a_replica_keeps_the_leader_epoch(patch: pytest.MonkeyPatch) -> None
 
 
 def logs_that_moved_meanwhile_are_kept(patch: pytest.MonkeyPatch) -> None:
+    """A broker keeps the logs of replicas that were moved away while it was down."""
     patch.setattr(LogManager, "delete_reassigned", lambda *arguments: None)
 
 
@@ -72,14 +78,17 @@ def throttles_count_half_of_the_bytes(patch: pytest.MonkeyPatch) -> None:
 
 
 def placement_takes_rack_after_rack(patch: pytest.MonkeyPatch) -> None:
+    """Replica placement uses up one rack's brokers before the next, instead of alternating between racks."""
     patch.setattr("tinykraft.controller.placement.zip_longest", lambda *racks: racks)
 
 
 def cordons_are_ignored(patch: pytest.MonkeyPatch) -> None:
+    """New replicas are placed on a cordoned broker, which should get none."""
     patch.setattr(BrokerImage, "is_cordoned", False)
 
 
 def followers_serve_their_whole_log(patch: pytest.MonkeyPatch) -> None:
+    """A follower lets consumers read records that are not committed yet."""
     take = Partition.take_from_leader
 
     def hasty(self: Partition, *arguments: Any) -> None:
@@ -90,6 +99,8 @@ def followers_serve_their_whole_log(patch: pytest.MonkeyPatch) -> None:
 
 
 def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
+    """The leader may name a lagging follower as the preferred read replica."""
+
     def any_replica(leader: Any, *arguments: Any) -> int:
         return preferred_read_replica(replace(leader, image=replace(leader.image, isr=leader.image.replicas)), *arguments)
 
@@ -100,11 +111,13 @@ def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_removed_leader_counts_itself(patch: pytest.MonkeyPatch) -> None:
+    """A quorum leader that has removed itself from the voters still counts towards the majority."""
     set_voters = QuorumLeader.set_voters
     patch.setattr(QuorumLeader, "set_voters", lambda self, voters: self.node_id in voters.ids and set_voters(self, voters))
 
 
 def an_empty_disk_votes(patch: pytest.MonkeyPatch) -> None:
+    """A voter whose disk was replaced answers vote requests that are meant for its old directory id."""
     patch.setattr(RaftCore, "_is_for_this_directory", lambda self, request: True)
 
 
@@ -113,6 +126,7 @@ def a_new_voter_replaces_the_others(patch: pytest.MonkeyPatch) -> None:
 
 
 def truncation_keeps_the_voters(patch: pytest.MonkeyPatch) -> None:
+    """A change of the voters stays in effect although its record was truncated from the log."""
     follow_log = VoterHistory.follow_log
 
     def keeping(self: VoterHistory, appended: Any = b"") -> None:

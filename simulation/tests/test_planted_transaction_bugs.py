@@ -2,6 +2,10 @@
 
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
+row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. A marker is the
+control record that commits or aborts a transaction in a partition.
 """
 
 from typing import Any
@@ -24,6 +28,7 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 
 
 def the_last_stable_offset_passes_an_unreplicated_marker(patch: pytest.MonkeyPatch) -> None:
+    """The last stable offset advances as soon as the leader has a marker, before the followers have it."""
     patch.setattr(Transactions, "hold_until_replicated", lambda self, first_offset, marker_offset: None)
 
 
@@ -46,6 +51,7 @@ def a_delayed_end_ends_the_next_transaction(patch: pytest.MonkeyPatch) -> None:
 
 
 def aborted_offsets_are_loaded_as_committed(patch: pytest.MonkeyPatch) -> None:
+    """While a group coordinator loads its log, it takes every marker for a commit."""
     replay = Shard.replay_marker
 
     def blind(self: Shard, producer_id: int, *, committed: bool) -> None:
@@ -78,7 +84,7 @@ def transactions_never_time_out(patch: pytest.MonkeyPatch) -> None:
 
 
 def stale_metadata_is_trusted(patch: pytest.MonkeyPatch) -> None:
-    """A replica removes markers because the ISR was complete when it last heard from the quorum."""
+    """Compaction removes markers because outdated metadata shows a complete ISR, although a replica may still lack them."""
     patch.setattr(Freshness, "has_lasted", lambda self, duration_ms, now_ms: True)
     # A follower that copies the compacted log again would hide the loss.
     patch.setattr("tinykraft.replication.fetcher.may_have_missed_tombstones", lambda partition, records, wall_ms: False)

@@ -1,4 +1,8 @@
-"""Tests that the simulation is deterministic: a seed gives the same trace digest in another process with other string hashes."""
+"""Tests that the simulation is deterministic: a seed gives the same trace digest in another process with other string hashes.
+
+The trace is the log of all events of a simulated run, and its digest is a hash of that log. A "kind" names a run's set-up and mix
+of faults. `outcome_of(kind, seed)` runs one in this process.
+"""
 
 import os
 import subprocess
@@ -28,7 +32,7 @@ def digest(kind: str, seed: int, hash_seed: str) -> str:
 
 def digest_of_the_beginning(kind: str, seed: int) -> str:
     simulation = Scenario(seed, kind).simulation
-    simulation.run_until(100)
+    simulation.run_until(100)  # Milliseconds of virtual time.
     return simulation.trace.digest
 
 

@@ -1,4 +1,9 @@
-"""Tests `Disk` and `LogView`, which read Kafka log segments incrementally and report appends, truncations and log restarts."""
+"""Tests `Disk` and `LogView`, which read Kafka log segments incrementally and report appends, truncations and log restarts.
+
+The simulation uses them to check each broker's files independently of the broker. `Disk.logs` has a `LogView` for each (topic id,
+partition). A log "restarts" when its old segments are gone and it goes on at a later offset, as on a follower that has fallen
+behind the leader's log start.
+"""
 
 from uuid import UUID
 
@@ -24,6 +29,7 @@ class Lab:
         self.disk = Disk(self.storage)
 
     def make(self, topic_id: UUID) -> None:
+        """Create the partition's directory for this topic id."""
         self.storage.make_directory(DIRECTORY)
         content = f"version: 0\ntopic_id: {uuid_to_base64(topic_id)}".encode()
         self.storage.write_atomically(f"{DIRECTORY}/partition.metadata", content)
@@ -32,6 +38,7 @@ class Lab:
         return self.storage.open(f"{DIRECTORY}/{base:020d}.log")
 
     def append(self, segment: int, offset: int, *values: bytes, epoch: int = 0) -> None:
+        """Append one batch with these values at `offset`, to the segment whose base offset is `segment`."""
         data = build_batch([(None, value) for value in values], 1000, base_offset=offset, leader_epoch=epoch)
         self.segment(segment).append([data])
 
@@ -56,11 +63,12 @@ def test_scan_reports_each_appended_batch_once() -> None:
 
 
 def test_compaction_is_not_reported_as_truncation_but_truncating_a_compacted_log_is(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("simulation.replicas.WITH_GAPS", {"t"})
+    monkeypatch.setattr("simulation.replicas.WITH_GAPS", {"t"})  # Declares the topic as compacted.
     lab = Lab()
     for segment, offset in ((0, 0), (0, 1), (0, 2), (3, 3)):
         lab.append(segment, offset, b"%d" % offset)
     lab.scan()
+    # Imitate compaction: rewrite the first segment with only offset 1.
     lab.segment(0).truncate(0)
     lab.append(0, 1, b"1")
     assert lab.scan() == []
@@ -131,11 +139,16 @@ def test_recreated_topic_replaces_the_old_log_with_an_empty_one() -> None:
 
 @pytest.mark.parametrize(("marker_offset", "ended"), [(1, [(0, 0, False)]), (9, [])])
 def test_marker_does_not_end_a_transaction_from_before_a_log_restart(marker_offset, ended):
+    """An abort marker at offset 1 continues the log, and one at 9 restarts it.
+
+    `LogView.ended` lists the batches of ended transactions, each with whether it was committed as its last value.
+    """
     lab = Lab()
     producer = {"producer_id": 5, "producer_epoch": 0, "transactional": True, "leader_epoch": 0}
     lab.segment(0).append([build_batch([(None, b"a")], 1000, **producer)])
     lab.scan()
     lab.storage.remove(f"{DIRECTORY}/{0:020d}.log")
+    # A control record whose key is all zeros is an abort marker.
     abort = build_batch([(bytes(4), bytes(6))], 1000, base_offset=marker_offset, control=True, **producer)
     lab.segment(marker_offset).append([abort])
     lab.scan()

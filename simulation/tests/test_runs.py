@@ -1,4 +1,10 @@
-"""Runs a single simulated broker with clients under random faults. A run raises if it violates an invariant of `oracle`."""
+"""Runs a single simulated broker with clients under random faults. A run raises if it violates an invariant of `oracle`.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
+run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
+tier. In the outcome, `struck` counts the injected faults by name, and `lost` the acknowledged records that were destroyed. Only
+power cuts (`MACHINE_DEATHS`) may lose any.
+"""
 
 import pytest
 from simulation.faults import MACHINE_DEATHS
@@ -21,8 +27,8 @@ def test_single_broker_keeps_all_invariants_under_random_faults(kind: str, seed:
     # Check that the run exercised enough. A fresh seed may happen to give a quiet run.
     if seed == FIXED_SEED:
         assert sum(outcome.struck.values()) >= 4
-        assert outcome.incarnations >= 3
+        assert outcome.incarnations >= 3  # Starts of the broker.
         assert outcome.acknowledged >= 200
         assert outcome.commits >= 20
-        assert outcome.checks >= 4
+        assert outcome.checks >= 4  # Rounds of the client that inspects the broker.
         assert outcome.topics >= 3

@@ -1,4 +1,13 @@
-"""Runs every fault script against the unmodified broker: no invariant may fail, and the script's dangerous events must occur."""
+"""Runs every fault script against the unmodified broker: no invariant may fail, and the script's dangerous events must occur.
+
+A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers (`simulation.scripted`).
+`seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak tier. In a run's `Outcome`,
+`struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts destroyed, and `beyond_budget`
+says that more unsynced data was destroyed at once than replication can survive.
+
+In the names below, a "move" of a partition is a reassignment, a "holder" is the share group member that has locked a record,
+"latest" is a compacted topic, and ELR are the eligible leader replicas (KIP-966).
+"""
 
 import pytest
 from simulation.oracle import InvariantBroken
@@ -61,7 +70,7 @@ OCCURRENCES = {
 BEYOND_BUDGET = "all-lose-power"
 # A single broker guarantees only what it has fsynced.
 MAY_LOSE = "power-fails"
-QUICK = "leader-is-cut-off"
+QUICK = "leader-is-cut-off"  # The only script of the quick tier.
 # The scripts with random faults are run by test_growing_runs.py.
 FIXED = [name for name in SCRIPTS if name not in RANDOM_SCRIPTS]
 RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "full")]

@@ -1,4 +1,9 @@
-"""Tests `SimpleClient`, the client for short examples, against three simulated brokers."""
+"""Tests `SimpleClient`, the client for short examples, against three simulated brokers.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A `Script` is a
+generator that `client.spawn` runs, and in which `yield from` waits in virtual time. `run_until(ms, condition)` advances that
+time, and returns whether the condition was met. `Written` is (partition, offset).
+"""
 
 from simulation.cluster import Cluster
 from simulation.script import Script
@@ -29,4 +34,4 @@ def test_client_writes_and_reads_across_a_leader_crash() -> None:
     client.spawn(script())
     assert simulation.run_until(2 * TIMEOUT_MS, lambda: len(seen) == 4), client.doing
     assert seen == [Written(0, 0), Written(0, 1), ["coffee", "tea"], ["tea"]]
-    assert not cluster.oracle.partitions  # This client does not report to the oracle.
+    assert not cluster.oracle.partitions  # This client does not report its writes to the simulation's checker.

@@ -1,4 +1,9 @@
-"""Tests the command `./board simulate`: its saved totals ("sums"), failure reports, options, and stopping and resuming."""
+"""Tests the command `./board simulate`: its saved totals ("sums"), failure reports, options, and stopping and resuming.
+
+The command runs many seeds of a deterministic simulation of the brokers in worker processes. A "kind" names a run's set-up and
+mix of faults, and `Outcome` has the statistics of a passed run. The totals are kept for each version of the code. For each kind,
+`seeds.next` is the first unused seed, and `seeds.again` lists the interrupted ones.
+"""
 
 import os
 import re
@@ -32,6 +37,7 @@ def saved_sums(data: Path) -> Sums:
 
 
 def start(data: Path, *arguments: str) -> "subprocess.Popen[str]":
+    """Start the command as a process in its own process group."""
     return subprocess.Popen(
         [sys.executable, "-m", "board_cli", "simulate", *arguments],
         env=os.environ | {"BOARD_DATA": str(data)},
@@ -49,7 +55,7 @@ def fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     def planted(seed: int, kind: str, prepare: object) -> Outcome:
         if (kind, seed) == ("disk", 3) or seed >= 100:
             raise InvariantBroken(f"disk {seed} is bad")
-        beyond = kind == "machine"
+        beyond = kind == "machine"  # `beyond_budget`: the run destroyed more data than replication can survive.
         return Outcome("abc", acknowledged=7, struck={"kill": 2}, occurrences={"election": 1}, beyond_budget=beyond)
 
     monkeypatch.setattr(workers, "run", planted)
@@ -100,6 +106,7 @@ def test_totals_and_seeds_continue_across_invocations_until_fresh(tmp_path: Path
     capsys.readouterr()
     assert simulate.main(["--sums", *arguments]) == 0
     out = capsys.readouterr().out
+    # The columns are kind, runs, failures, runs beyond the budget, simulated time, acknowledged records, and faults.
     assert re.search(r"^process +5 +0 +0 +0.00 +35 +10 *$", out, re.M)
     assert re.search(r"^machine +4 +0 +4 +0.00 +28 +8 *$", out, re.M)
     assert "faults: kill 18\noccurred: election 9\n" in out
@@ -127,11 +134,13 @@ def test_totals_are_shown_separately_for_each_version_of_the_code(
 def test_command_continues_after_one_failure_and_stops_after_many(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate.main(["--kind", "disk", "--runs", "8", "--data", str(tmp_path)]) == 1
     assert saved_sums(tmp_path).version.total.runs == 8
-    assert capsys.readouterr().out.count("replay it: ./board simulate --kind disk --seed 3\n") == 2, "at once, and at the end"
+    assert capsys.readouterr().out.count("replay it: ./board simulate --kind disk --seed 3\n") == 2, (
+        "printed at once and at the end"
+    )
     assert simulate.main(["--kind", "disk", "--seed", "100", "--minutes", "5", "--data", str(tmp_path)]) == 1
     out = capsys.readouterr().out
     assert simulate.FAILURES_MAX <= out.count("FAILED") / 2 <= simulate.FAILURES_MAX + workers.cores()
-    assert saved_sums(tmp_path).version.total.runs == 8, "a seed that was asked for is not kept"
+    assert saved_sums(tmp_path).version.total.runs == 8, "runs with an explicit --seed are not added to the totals"
 
 
 @pytest.mark.full
@@ -156,7 +165,7 @@ def test_progress_is_redrawn_on_a_terminal_and_printed_as_lines_elsewhere(
     simulate.main(arguments)
     out = capsys.readouterr().out
     assert "6 runs, " in out and "faults: kill 12" in out and "occurred: election 6" in out
-    assert "\x1b[" in out, "lines are renewed in place"
+    assert "\x1b[" in out, "escape sequences redraw the lines"
 
 
 def test_second_invocation_on_the_same_data_directory_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -214,4 +223,4 @@ def test_signal_stops_the_command_promptly_and_the_next_invocation_resumes(tmp_p
     sums = saved_sums(tmp_path)
     assert f": {before + 3} runs, " in out.splitlines()[-1]
     left = sum(len(seeds.again) for seeds in sums.seeds.values())
-    assert sum(seeds.next for seeds in sums.seeds.values()) == sums.version.total.runs + left, "each seed once"
+    assert sum(seeds.next for seeds in sums.seeds.values()) == sums.version.total.runs + left, "a seed was skipped or repeated"

@@ -1,4 +1,9 @@
-"""Tests `sums.py`, which stores the totals of `./board simulate` per version of the code, and hands out each seed once."""
+"""Tests `sums.py`, which stores the totals of `./board simulate` per version of the code, and hands out each seed once.
+
+That command runs seeds of a deterministic simulation of the brokers. A `Sum` holds totals, beginning with the numbers of runs and
+failures. A `Version(digest, commit)` identifies the source code, and has a `Sum` for each kind of run, such as "process". `Seeds`
+hands out a kind's seeds with `begin()`, and `ended()` marks one as finished. `Sums` is the whole file.
+"""
 
 import json
 import subprocess

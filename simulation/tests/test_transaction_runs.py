@@ -1,4 +1,14 @@
-"""Runs a simulated exactly-once application under random faults. A run raises if it violates an invariant of transactions."""
+"""Runs a simulated exactly-once application under random faults. A run raises if it violates an invariant of transactions.
+
+The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
+run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
+tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
+destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. `never_occurred`
+tries seed after seed, and returns the events that no run had.
+
+In the event names, "version 2" is the transaction protocol of KIP-890, a "late" request is a delayed one, and "latest" is a
+compacted topic.
+"""
 
 import pytest
 from simulation.scenario import Outcome
@@ -9,7 +19,7 @@ from .seeds import never_occurred, outcome_of, seeds
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 TIERS = {"transactions": "quick", "transactions-five": "soak"}
 RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier=TIERS.get(kind, "full"))]
-# Runs on five nodes take three times as long. In the full tier a script has transactions on them.
+# Runs on five nodes take three times as long. In the full tier, a fault script covers transactions on five nodes instead.
 SHORT_KINDS = [kind for kind in KINDS if TIERS.get(kind) != "soak"]
 SEEDS_MAX = 50
 # Events that the runs must exercise, as counted in `Outcome.occurrences`. USUAL ones take a few runs, and RARE ones many.

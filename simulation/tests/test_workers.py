@@ -1,4 +1,9 @@
-"""Tests the process pool of `./board simulate`: every run returns a report, even if it raises, hangs or kills its worker."""
+"""Tests the process pool of `./board simulate`: every run returns a report, even if it raises, hangs or kills its worker.
+
+The pool runs a deterministic simulation of the brokers for each `Task(kind, seed, trace file)`. A `Report` has either the run's
+`Outcome` (its statistics) or a failure. The trace is the run's event log, which is written only for a failure. `prepare` is the
+worker's callback that is given the `Scenario` (the run) before it starts.
+"""
 
 import contextlib
 import os

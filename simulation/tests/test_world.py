@@ -1,6 +1,10 @@
 """Tests the simulation's core: hosts with their own disks, addresses and clocks, crashes and restarts, steps, and the trace.
 
 A "torn" crash is a power cut, and a "process" crash ends only the broker's process.
+
+A `Host` is a simulated machine that runs a real broker on a virtual clock, which `run_until(ms)` advances. It restarts its broker
+unless `restart_after_ms` is None, and `incarnations` counts the starts. A step is an asynchronous operation: a function that
+takes a callback for its result. A `Script` is a generator of steps. The trace is the log of a run's events.
 """
 
 import logging
@@ -58,6 +62,7 @@ def test_hosts_crash_stop_and_restart_independently() -> None:
     second.stop()
     simulation.run_until(10_000)
     assert [what for name, what in witness.seen if name == "broker-1"] == ["started", "torn", "started"]
+    # The end of the process after a clean stop is reported as a "process" crash.
     assert [what for name, what in witness.seen if name == "broker-2"] == ["started", "stopped", "process", "started"]
     assert (first.incarnations, second.incarnations) == (2, 2)
     assert first.storage.files().keys() & second.storage.files().keys()
@@ -65,14 +70,14 @@ def test_hosts_crash_stop_and_restart_independently() -> None:
 
 def test_crash_during_a_disk_operation_affects_only_its_host() -> None:
     simulation, witness, first, second = two_hosts()
-    second.die_within(0, "torn")
+    second.die_within(0, "torn")  # A power cut during the next disk operation, which the stop causes.
     simulation.later(1, second.stop)
     simulation.later(1, first.stop)
     simulation.run_until(10_000)
     assert ("broker-2", "torn") in witness.seen
     assert ("broker-2", "stopped") not in witness.seen
     assert ("broker-1", "stopped") in witness.seen
-    assert second.death == "process"
+    assert second.death == "process"  # The mode of the next crash is back at its default.
     assert (first.ready, second.ready) == (True, True)
 
 
@@ -91,6 +96,7 @@ def test_broker_that_fails_to_start_records_the_error_and_is_restarted() -> None
     first.storage.fail_writes = True
     simulation.run_until(3000)
     assert not first.ready
+    # `not_started` lists errors during a start, and `fatal` those while serving.
     assert "simulated write error" in first.not_started[0]
     assert (len(first.not_started) > 1, first.fatal) == (True, [])
     first.storage.fail_writes = False

@@ -1,4 +1,15 @@
-"""Browser tests of drafts and editor warnings on a site whose boards have different audiences (public, members, staff)."""
+"""Browser tests of drafts and editor warnings on a site whose boards have different audiences (public, members, staff).
+
+The editor saves drafts in localStorage; `saveAll()` is the page's own function for that. A board's audience (`reading`) is who
+may read it, and a draft must never be published to more readers by accident.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. The `board` fixture
+is the whole running site, not a forum section: `made(service, method, path, body)` calls its REST API, and `must(...)` runs a
+`./board` command.
+
+Korean labels: 제목 (title), 등록 (submit), 불러오기 (restore the draft), 내용 (content), 미리보기 (preview).
+"""
 
 import json
 import re
@@ -18,7 +29,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 @dataclass
 class Club:
-    """The slugs of a board for members and of one for staff."""
+    """Creates boards and staff accounts. `lounge` is the slug of a board for members, and `committee` of one for staff."""
 
     board: EmbeddedBoard
     headers: dict[str, str]
@@ -67,7 +78,7 @@ def new_tab(writer: Visitor, path: str) -> Page:
     return page
 
 
-def write(page: Page, text: str) -> Page:
+def type_draft(page: Page, text: str) -> Page:
     """Type a text, and wait until it is saved."""
     page.locator("textarea").fill(text)
     page.evaluate("saveAll()")
@@ -86,7 +97,7 @@ def stored_texts(page: Page) -> list[str]:
 def test_each_tab_gets_its_own_draft_back(visitor: NewVisitor, club: Club) -> None:
     writer = club.staff(visitor())
     slugs = {"first": club.committee, "second": club.lounge, "third": club.lounge}
-    tabs = {text: write(new_tab(writer, f"/b/{slug}/new"), text) for text, slug in slugs.items()}
+    tabs = {text: type_draft(new_tab(writer, f"/b/{slug}/new"), text) for text, slug in slugs.items()}
     tabs["third"].get_by_role("combobox").select_option(club.committee)
     for text, slug in (slugs | {"third": club.committee}).items():
         tabs[text].reload()
@@ -94,7 +105,7 @@ def test_each_tab_gets_its_own_draft_back(visitor: NewVisitor, club: Club) -> No
 
     # A second form in the same tab does not replace the first.
     tabs["first"].goto(f"/b/{club.lounge}/new")
-    write(tabs["first"], "fourth").go_back()
+    type_draft(tabs["first"], "fourth").go_back()
     expect_form(tabs["first"], club.committee, "first")
 
     # A form that comes back with an error keeps its draft, and sending it drops no other.
@@ -113,7 +124,7 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
     writer.join()
     post = writer.write("글", board="show")
     for path in (post, f"{post}/edit"):
-        original = write(writer.open(path), "original")
+        original = type_draft(writer.open(path), "original")
         # Like "Duplicate tab", this copies sessionStorage and the state of the history entry.
         with original.expect_popup() as opened:
             original.evaluate("Object.assign(document.createElement('a'), {href: '', target: '_blank', rel: 'opener'}).click()")
@@ -122,7 +133,7 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
         copy.evaluate("state => history.replaceState(state, '')", original.evaluate("history.state"))
         copy.reload()
         expect(copy.locator("textarea")).to_have_value("original")
-        write(copy, "copy")
+        type_draft(copy, "copy")
         for page, text in ((original, "original"), (copy, "copy")):
             page.reload()
             expect(page.locator("textarea")).to_have_value(text)
@@ -133,14 +144,14 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
 def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewVisitor, club: Club) -> None:
     writer = club.staff(visitor())
     for written_on, opened in ((club.lounge, club.committee), (club.committee, club.lounge)):
-        write(new_tab(writer, f"/b/{written_on}/new"), "secret").close()
+        type_draft(new_tab(writer, f"/b/{written_on}/new"), "secret").close()
         page = writer.open(f"/b/{opened}/new")
         writer.press("불러오기")
         expect_form(page, club.committee, "secret")
         expect(page.locator(".draft-notice")).to_be_visible(visible=opened == club.lounge)
-        write(page, "")
+        type_draft(page, "")
 
-    # Release 0.12 stored the values of the fields alone. The board of one of these drafts is gone.
+    # Drafts in the format of release 0.12: [board, title, content]. The board of one of them no longer exists.
     key = f"draft:{page.locator('html').get_attribute('data-user')}:/new"
     released = {f"{key} older": ["gone", "t", "homeless"], key: [club.committee, "t", "minutes"]}
     page.evaluate("all => Object.entries(all).forEach(([key, draft]) => localStorage[key] = JSON.stringify(draft))", released)
@@ -148,7 +159,7 @@ def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewV
     expect(page.locator(".draft")).to_contain_text("committee")
     writer.press("불러오기")
     expect_form(page, club.committee, "minutes")
-    write(page, "")
+    type_draft(page, "")
     writer.open("/b/free/new")
     writer.press("불러오기")
     expect_form(page, "", "homeless")
@@ -159,12 +170,12 @@ def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor,
     writer, slug = club.staff(visitor()), club.add("plans", "staff")
     try:
         wait_until(lambda: slug in writer.open("/").content(), "the new board")
-        post = write(new_tab(writer, writer.write("plans", board=slug)), "comment")
-        form = write(writer.open(f"/b/{slug}/new"), "secret")
+        post = type_draft(new_tab(writer, writer.write("plans", board=slug)), "comment")
+        form = type_draft(writer.open(f"/b/{slug}/new"), "secret")
     finally:
         club.change(slug, reading="everybody", listed=False)
     wait_until(lambda: post.reload() and post.locator("#composer[data-audience=everybody]").count(), "the new audience")
-    expect(post.locator(".draft-notice")).to_contain_text("더 많은 사람")
+    expect(post.locator(".draft-notice")).to_contain_text("더 많은 사람")  # "more people"
     expect(post.locator("textarea")).to_have_value("comment")
     form.reload()
     expect_form(form, "", "secret")
@@ -174,9 +185,9 @@ def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: N
     first, second = visitor(), visitor()
     first.join()
     second.join()
-    page = write(first.open("/b/free/new"), "mine")
+    page = type_draft(first.open("/b/free/new"), "mine")
     first.open("/b/free")
-    first.is_also(second)
+    first.is_also(second)  # The first browser is now logged in to the second account.
     page.go_back()
     expect(page.locator("header .person")).to_have_text(second.name)
     expect_form(page, "free", "")
@@ -186,6 +197,7 @@ def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: N
 def test_writer_is_warned_about_the_audience_while_typing_and_before_publishing(visitor: NewVisitor, club: Club) -> None:
     colleague, writer, member = club.staff(visitor(script=False), "colleague"), club.staff(visitor(width=360)), visitor()
     member.join()
+    # Without JavaScript: mentioning a member who cannot read the board gives a warning, and a second submit publishes.
     page = colleague.open(f"/b/{club.committee}/new")
     page.get_by_label("제목").fill("예산")
     page.get_by_label("내용").fill(f"@{member.name}")
@@ -196,6 +208,7 @@ def test_writer_is_warned_about_the_audience_while_typing_and_before_publishing(
     colleague.press("등록")
     link = page.get_by_role("link", name="budget.pdf").get_attribute("href")
 
+    # With JavaScript: the warnings follow the selected board. Members could not open the attachment of the staff's post.
     page = writer.open(f"/b/{club.committee}/new")
     page.get_by_label("제목").fill("예산 공유")
     page.get_by_label("내용").fill(f"@{member.name} [budget.pdf]({link})")

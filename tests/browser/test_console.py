@@ -1,4 +1,15 @@
-"""Browser tests of the console's cluster map: an open page shows changes of the running Kafka cluster without a reload."""
+"""Browser tests of the console's cluster map: an open page shows changes of the running Kafka cluster without a reload.
+
+The console is the site's set of pages about its Kafka cluster. The map has a row for each partition, a column for each broker,
+and a "tile" for each replica; below it is a log of events. `followCluster()` and `leave()` are the page's own functions that open
+and close its stream of updates.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. `board` controls the site's processes, and restarts a killed broker. `transfers(page)` collects the sizes of responses. A
+test fails if `complaints`, a visitor's browser console errors, is not empty at its end.
+
+Korean labels: 지금 (now), 10초 (10 seconds), 토픽 찾기 (find a topic), 표시 (show).
+"""
 
 import re
 
@@ -26,7 +37,7 @@ def tile(page: Page, broker: int, row: str = "article-topic·0") -> Locator:
 
 def leader(page: Page) -> int:
     """The broker that leads the first partition, once all replicas are in sync."""
-    expect(page.locator(".state")).to_have_text("모든 파티션이 동기화되었습니다.")
+    expect(page.locator(".state")).to_have_text("모든 파티션이 동기화되었습니다.")  # "All partitions are in sync."
     found = [broker for broker in (1, 2, 3) if "leader" in (tile(page, broker).get_attribute("class") or "")]
     return found[0]
 
@@ -43,9 +54,9 @@ def test_map_shows_the_new_leader_after_a_kill_without_layout_shifts(visitor: Ne
     board.kill(board.layout.broker_name(before))
     expect(tile(page, before)).not_to_have_class(re.compile("leader"))
     expect(page.locator('[data-key="article-topic·0"] .leader')).to_have_count(1)
-    expect(happened.filter(has_text=f"브로커 {before} 꺼짐")).to_have_count(1)
-    expect(happened.filter(has_text=re.compile(f"리더 {before} → ")).first).to_be_visible()
-    expect(happened.filter(has_text=f"브로커 {before} 켜짐")).to_have_count(1)
+    expect(happened.filter(has_text=f"브로커 {before} 꺼짐")).to_have_count(1)  # "Broker N down"
+    expect(happened.filter(has_text=re.compile(f"리더 {before} → ")).first).to_be_visible()  # "Leader N → "
+    expect(happened.filter(has_text=f"브로커 {before} 켜짐")).to_have_count(1)  # "Broker N up"
     # Every five minutes the controller elects the preferred leaders again.
     assert leader(page) != before or happened.filter(has_text=re.compile(rf"리더 \d → {before}")).count()
     # The expanded sections and the keyboard focus are unchanged.
@@ -59,10 +70,10 @@ def test_map_can_be_paused_and_stepped_back_in_time(visitor: NewVisitor) -> None
     moment = page.locator("#moment")
     expect(moment).to_have_text("지금")
     page.keyboard.press("p")
-    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d KST에 멈춤"))
+    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d KST에 멈춤"))  # "Paused at ..."
     page.keyboard.press("p")
     expect(moment).to_have_text("지금")
-    page.keyboard.press(",")
+    page.keyboard.press(",")  # "," steps back in time, and "." forward.
     expect(page).to_have_url(re.compile("at="))
     expect(page.get_by_role("link", name="지금")).to_be_visible()
     expect(page.locator(".map tbody tr")).to_have_count(9)
@@ -72,6 +83,7 @@ def test_map_can_be_paused_and_stepped_back_in_time(visitor: NewVisitor) -> None
 
 
 def expect_marked(page: Page, marked: int | None) -> None:
+    """Assert that only this broker's column is highlighted, or none."""
     for broker in (1, 2, 3):
         shadow = re.compile("inset" if broker == marked else "none")
         expect(tile(page, broker).locator("..")).to_have_css("box-shadow", shadow)
@@ -110,7 +122,7 @@ def test_page_reports_a_lost_stream_and_reconnects(visitor: NewVisitor) -> None:
     page = user.open("/console")
     page.route("**/live/page?*", lambda route: route.abort())
     page.evaluate("leave(); followCluster()")
-    expect(page.locator("#moment")).to_have_text(re.compile(r"연결 끊김, \d\d:\d\d:\d\d KST 기준"))
+    expect(page.locator("#moment")).to_have_text(re.compile(r"연결 끊김, \d\d:\d\d:\d\d KST 기준"))  # "Disconnected, as of ..."
     page.unroute("**/live/page?*")
     expect(page.locator("#moment")).to_have_text("지금")
     user.complaints.clear()

@@ -1,4 +1,17 @@
-"""Browser tests of the console's detail pages on a real board: records, their posts, and the replay of a dead letter."""
+"""Browser tests of the console's detail pages on a real board: records, their posts, and the replay of a dead letter.
+
+The console is the site's set of pages about its Kafka cluster. A dead letter is a record that a consumer group could not process.
+read-view is the service that builds the lists of posts from Kafka events. It keeps them in Valkey. /console/journey/ID traces a
+post's event through the consumer groups.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `board` is the
+running site: `post()` and `like(post, user)` write through its REST API, `made(...)` sends any request, and `must(...)` runs a
+`./board` command. `violations(page)` lists accessibility faults, and `transfers(page)` collects the sizes of responses.
+`soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+
+Korean labels: 레코드 보기 (view the record), 콘솔에서 보기 (view in the console), 다시 처리 (process again).
+"""
 
 from collections.abc import Iterator
 
@@ -65,7 +78,7 @@ def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor,
     wait_until(lambda: bool(user.open(path)) and address.count() == 1, "the address of the post in the log")
     address.click()
     user.page.wait_for_url("**/console/topics/**")
-    record = user.page.locator(".near")
+    record = user.page.locator(".near")  # The record that the link points to.
     # A page leaves out the record when a slow broker answers late, and its post when a slow service does.
     wait_until(lambda: record.get_by_role("link", name=title).count() == 1 or not user.page.reload(), "the record")
     expect(record).to_contain_text(title)
@@ -75,7 +88,7 @@ def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor,
     expect(user.page.get_by_role("heading", name=title, level=1)).to_be_visible()
     user.page.get_by_role("link", name="콘솔에서 보기").click()
     user.page.wait_for_url("**/console/journey/**")
-    groups = user.page.locator(".journey .done", has_text="읽었습니다")
+    groups = user.page.locator(".journey .done", has_text="읽었습니다")  # "has read it"
     wait_until(lambda: bool(user.page.reload()) and groups.count() == len(GROUPS), "every group")
 
 
@@ -103,6 +116,7 @@ def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
 
 @pytest.fixture
 def staff(visitor: NewVisitor, board: EmbeddedBoard) -> Visitor:
+    """A logged-in visitor who has been made staff."""
     user = visitor()
     user.join()
     board.must("token", user.name, "--staff", "--existing")
@@ -127,12 +141,12 @@ def test_replayed_dead_letter_takes_effect_once(staff: Visitor, visitor: NewVisi
     board.like(article["id"], 2)
     letter = staff.page.locator(".records li", has_text="read-view")
     wait_until(lambda: bool(staff.open("/console/dead-letters")) and letter.count() == 1, "a dead letter")
-    # Still broken.
+    # The document is still corrupt, so the replay "failed again".
     handle_again(letter, staff.page.get_by_role("alert").filter(has_text="다시 실패해서"))
     valkey.set(key, good)
     reader = visitor()
     assert likes(reader, title) == "0"
-    handle_again(letter, staff.page.get_by_text("그룹이 레코드를 처리했습니다."))
+    handle_again(letter, staff.page.get_by_text("그룹이 레코드를 처리했습니다."))  # "The group has processed the record."
     expect(letter).to_have_count(0)
     assert likes(reader, title) == "1"
     # The consumer group has kept processing the records after the dead letter.

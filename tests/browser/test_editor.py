@@ -1,4 +1,12 @@
-"""Browser tests of the editor's formatting buttons and preview."""
+"""Browser tests of the editor's formatting buttons and preview.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
+`write()` writes a post and returns the path, and `press(label)` clicks a button. `choose(label)` clicks an entry in the menu of a
+post or comment.
+
+Korean labels: 굵게 (bold), 기울임 (italic), 코드 (code), 링크 (link), 인용 (quote), 목록 (list), 미리보기 (preview), 저장 (save),
+저장 취소 (unsave).
+"""
 
 import pytest
 from browser.conftest import NewVisitor
@@ -27,6 +35,7 @@ def test_formatting_buttons_can_be_undone_and_keep_a_syllable_being_composed(vis
     for button, before, after in MARKED:
         typed = before.replace("«", "").replace("»", "")
         box.fill(typed)
+        # Minus one for the removed «.
         box.evaluate("(box, at) => box.setSelectionRange(...at)", [before.index("«"), before.index("»") - 1])
         user.press(button)
         expect(box).to_have_value(after)
@@ -34,14 +43,17 @@ def test_formatting_buttons_can_be_undone_and_keep_a_syllable_being_composed(vis
         expect(box).to_have_value(typed)
 
     box.fill("")
+    # Press a button while a Korean input method is still composing the syllable 한.
     page.context.new_cdp_session(page).send("Input.imeSetComposition", {"text": "한", "selectionStart": 1, "selectionEnd": 1})
     user.press("굵게")
     page.keyboard.insert_text("글자")
     expect(box).to_have_value("한**글자**")
+    # Reach the list button with the keyboard.
     for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "Enter"):  # past the button for code
         page.keyboard.press(key)
     expect(box).to_have_value("- 한**글자**")
 
+    # Neither a preview nor saving (bookmarking) the post reloads the page, so the typed text stays.
     box.fill("**굵게**")
     address = page.url
     user.press("미리보기")

@@ -1,4 +1,13 @@
-"""Browser tests of what JavaScript adds to forms: the scroll position is kept, and drafts are saved until they are sent."""
+"""Browser tests of what JavaScript adds to forms: the scroll position is kept, and drafts are saved until they are sent.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
+`write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a comment, and
+`comment_of(text)` locates one. A form with a saved draft offers a button to restore it. The typed Korean texts are arbitrary.
+
+Korean labels: 답글 (reply), 취소 (cancel), 댓글 쓰기 (write a comment), 등록 (submit), 불러오기 (restore the draft),
+닉네임 (user name), 비밀번호 (password), 로그인하고 등록 (log in and submit), 내용 (content), 제목 (title), 미리보기 (preview),
+좋아요 (likes), 님에게 답글 (reply to).
+"""
 
 import re
 
@@ -34,7 +43,7 @@ def test_reply_form_names_the_parent_author_and_can_be_cancelled(visitor: NewVis
     user.press("취소")
     user.page.get_by_label("댓글 쓰기").fill("둘째 댓글")
     user.press("등록")
-    expect(user.comment_of("첫 댓글").locator("ol")).to_have_count(0)
+    expect(user.comment_of("첫 댓글").locator("ol")).to_have_count(0)  # The second comment is no reply to the first.
 
 
 def test_a_draft_is_kept_until_it_is_sent(visitor: NewVisitor) -> None:
@@ -46,7 +55,7 @@ def test_a_draft_is_kept_until_it_is_sent(visitor: NewVisitor) -> None:
     user.open("/b/free")
     user.open(path)
     user.press("불러오기")
-    user.page.context.clear_cookies(name=re.compile("^session_"))
+    user.page.context.clear_cookies(name=re.compile("^session_"))  # The session expires.
     user.press("등록")
     user.page.get_by_label("닉네임").fill(user.name)
     user.page.get_by_label("비밀번호").fill(PASSWORD)

@@ -1,4 +1,13 @@
-"""Browser tests of keyboard shortcuts. With a Korean layout the J key types ㅓ, so shortcuts use the physical key code."""
+"""Browser tests of keyboard shortcuts. With a Korean layout the J key types ㅓ, so shortcuts use the physical key code.
+
+The shortcuts are J and K (next and previous), L (like), R (reply), F (collapse a comment) and C (new post). `visitor()` returns a
+new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up, and `write()` writes a post
+and returns the path. `comment()` writes a comment, and `comment_of(text)` locates one. `paths()` gives the path of one page of
+each kind, by name.
+
+Korean labels: 댓글 쓰기 (write a comment), 답글 (reply), 제목 (title), 내용 (content), 좋아요 (like), 답글 1개 (1 reply, which a
+collapsed comment shows).
+"""
 
 import re
 
@@ -8,7 +17,8 @@ from browser.visitor import Visitor
 from playwright.sync_api import expect
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-STOPS = 15
+STOPS = 15  # The number of tab stops to check on each page.
+# The letter that each key types with the Korean layout.
 HANGUL = {"KeyJ": "ㅓ", "KeyK": "ㅏ", "KeyC": "ㅊ", "KeyL": "ㅣ", "KeyR": "ㄱ", "KeyU": "ㅕ", "KeyF": "ㄹ"}
 
 

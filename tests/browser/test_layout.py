@@ -1,4 +1,11 @@
-"""Browser tests of page layout: dimensions, layout shifts during loading, and a post with 500 comments."""
+"""Browser tests of page layout: dimensions, layout shifts during loading, and a post with 500 comments.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `paths()` gives the
+path of one page of each kind, by name. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+
+Korean labels: 좁게 (compact), 다음 댓글 (next comments), 저장 (save).
+"""
 
 import re
 
@@ -10,19 +17,19 @@ from repeats import soak_after
 from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-TOLERANCE = 4
+TOLERANCE_PX = 4
 # Limits on the size of a page. Layout time grows with each element, and beyond these it is noticeable on a slow phone.
 ELEMENTS_MAX = 1600
 COMMENTS, COMMENTS_A_PAGE = 500, 100
-CROWDED = "점심 뭐 드셨어요? 적고 가세요"
+CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # The sample post with 500 comments.
 LISTED_PAGES = range(1, 6)
 # A slow phone parses a page in several parts, and could show each.
-SLOWER = 6
+CPU_SLOWDOWN = 6
 
 
 WIDTHS = (360, 1280)
-ROW, TAP = 64, 44
-# Counts visible elements only.
+ROW_PX, TAP_TARGET_PX = 64, 44
+# Returns [left, right, top, height] of each visible element.
 BOXES = """found => found.map(one => one.getBoundingClientRect()).filter(box => box.width > 0)
     .map(box => [box.left, box.right, box.top, box.height])"""
 # Records every layout shift from the start, with the elements that moved. The page is made to believe that it is hidden, so that
@@ -50,14 +57,15 @@ def test_list_rows_have_the_designed_height_and_aligned_columns(visitor: NewVisi
         return [height for _, _, _, height in page.locator("ul.posts li").evaluate_all(BOXES)]
 
     wait_until(is_whole, "a list that is not behind")
-    assert abs(min(heights()) - ROW) <= TOLERANCE
+    assert abs(min(heights()) - ROW_PX) <= TOLERANCE_PX
+    # The left edges (0) of avatars and titles, and the right edges (1) of the counts, line up in all rows.
     for cell, edge in ((".avatar", 0), (".t", 0), (".talk", 1)):
         assert len({box[edge] for box in page.locator(f"ul.posts {cell}").evaluate_all(BOXES)}) == 1, cell
     if width == WIDTHS[-1]:
         user.open("/settings")
         user.press("좁게")
         wait_until(is_whole, "a list that is not behind")
-        assert set(heights()) == {ROW / 2}
+        assert set(heights()) == {ROW_PX / 2}
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
@@ -79,7 +87,7 @@ def test_pages_load_without_layout_shifts(visitor: NewVisitor, width: int) -> No
     user = visitor(width=width)
     paths = user.paths()
     user.page.add_init_script(WATCH_SHIFTS)
-    user.page.context.new_cdp_session(user.page).send("Emulation.setCPUThrottlingRate", {"rate": SLOWER})
+    user.page.context.new_cdp_session(user.page).send("Emulation.setCPUThrottlingRate", {"rate": CPU_SLOWDOWN})
     for name, path in paths.items():
         page = user.open(path)
         page.wait_for_load_state("networkidle")
@@ -115,17 +123,17 @@ def test_thread_that_outgrows_its_page_gets_a_next_page_link(visitor: NewVisitor
     following = page.get_by_role("link", name="다음 댓글")
     page.evaluate("document.querySelector('[rel=next]').parentElement.remove()")
     expect(following).to_have_count(0)
-    page.evaluate("refetchSoon()")
+    page.evaluate("refetchSoon()")  # The page's own function that reloads its comments after a live update.
     expect(following).to_be_visible()
 
 
 def open_crowded(user: Visitor) -> Page:
     """Open the seeded post with 500 comments by following its link in the list."""
     for number in LISTED_PAGES:
-        link = user.open(f"/b/free?page={number}").get_by_role("link", name=CROWDED, exact=True)
+        link = user.open(f"/b/free?page={number}").get_by_role("link", name=CROWDED_TITLE, exact=True)
         if link.count():
             link.click()
-            user.page.get_by_role("heading", name=CROWDED, level=1).wait_for()
+            user.page.get_by_role("heading", name=CROWDED_TITLE, level=1).wait_for()
             return user.page
     raise AssertionError("the seeded board has lost its long thread")
 
@@ -135,12 +143,13 @@ def test_the_toolbar_of_the_composer_is_one_row_on_a_phone(visitor: NewVisitor) 
     user.join()
     boxes = user.open("/b/free/new").locator(".marks button").evaluate_all(BOXES)
     assert len(boxes) == 7 and len({top for _, _, top, _ in boxes}) == 1
-    assert all(right - left >= TAP and height >= TAP and right <= 360 for left, right, _, height in boxes)
+    assert all(right - left >= TAP_TARGET_PX and height >= TAP_TARGET_PX and right <= 360 for left, right, _, height in boxes)
 
 
 def test_post_page_shows_the_steps_of_its_event_through_the_services(visitor: NewVisitor) -> None:
     user = visitor()
     user.write(f"글 {user.join()}")
     steps = user.page.locator(".way-steps li.icon-circle-check")
+    # "Saved", "log", "replicated", and then the four consumer groups.
     expect(steps.locator("b")).to_contain_text(["저장", "로그", "복제", "notification", "popular", "read-view", "search"])
     expect(steps.nth(1)).to_contain_text(re.compile(r"article-topic·\d @\d+[\d,]+ m?s"))

@@ -1,4 +1,12 @@
-"""Browser test of an interactive lesson, taken by a new visitor on a phone, in Korean, with and without JavaScript."""
+"""Browser test of an interactive lesson, taken by a new visitor on a phone, in Korean, with and without JavaScript.
+
+A lesson explains one sentence about Kafka: the visitor predicts an outcome, and then runs an experiment (a "drill") on the real
+cluster. `visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns
+JavaScript off. Its `press(label)` clicks a button.
+
+Korean labels: 메뉴 (menu), 배우기 (learn), 먼저 가입하기 (sign up first), 닉네임 (user name), 비밀번호 (password),
+가입 (sign up), 글 하나 쓰기 (write one post).
+"""
 
 import re
 import secrets
@@ -9,7 +17,7 @@ from browser.visitor import PASSWORD
 from playwright.sync_api import expect
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-SENTENCE = "여러 서비스가 이벤트를 생산하고 소비하면서"
+SENTENCE = "여러 서비스가 이벤트를 생산하고 소비하면서"  # The lesson's title: "As several services produce and consume events"
 # The drill waits until the whole cluster is healthy, which takes long on a slow machine.
 RUN_MS = 120_000
 
@@ -23,7 +31,7 @@ def test_lesson_takes_a_prediction_runs_the_drill_and_explains_the_result(visito
     sign_up = user.page.get_by_role("button", name="먼저 가입하기")
     if script:
         expect(sign_up).to_be_disabled()
-    user.page.get_by_label("토픽에서 이벤트를 읽는다").check()
+    user.page.get_by_label("토픽에서 이벤트를 읽는다").check()  # The prediction: "It reads the event from the topic"
     sign_up.click()
 
     name = f"배우는이{secrets.token_hex(4)}"
@@ -33,13 +41,14 @@ def test_lesson_takes_a_prediction_runs_the_drill_and_explains_the_result(visito
     expect(user.page.get_by_label("토픽에서 이벤트를 읽는다")).to_be_checked()
     user.page.get_by_role("button", name="글 하나 쓰기").click()
 
+    # "It was as you predicted"
     expect(user.page.locator("#run [role=status]")).to_contain_text("예상과 같았습니다", timeout=RUN_MS)
     # What the lesson is about is on the screen together with its result.
-    for column in ("끝 오프셋", "popular", "read-view"):
+    for column in ("끝 오프셋", "popular", "read-view"):  # "End offset", and two consumer groups
         expect(user.page.get_by_role("columnheader", name=column)).to_be_in_viewport()
     expect(user.page.locator("#run [role=status]")).to_be_in_viewport()
-    expect(user.page.get_by_text("이벤트는 article-topic으로 나갑니다")).to_be_visible()
-    user.page.get_by_text("Kafka 도구로 해 보기").click()
+    expect(user.page.get_by_text("이벤트는 article-topic으로 나갑니다")).to_be_visible()  # "The event goes to article-topic"
+    user.page.get_by_text("Kafka 도구로 해 보기").click()  # "Try it with Kafka's tools"
     expect(user.page.get_by_text("kafka-console-consumer.sh")).to_be_visible()
     user.open("/learn")
-    expect(user.page.get_by_role("listitem").filter(has_text=SENTENCE)).to_contain_text("예상과 같음")
+    expect(user.page.get_by_role("listitem").filter(has_text=SENTENCE)).to_contain_text("예상과 같음")  # "As predicted"

@@ -1,4 +1,14 @@
-"""Browser tests of live updates: an open page shows new counts, comments, posts and broker states without a reload."""
+"""Browser tests of live updates: an open page shows new counts, comments, posts and broker states without a reload.
+
+Updates arrive as server-sent events; `rest()` and `listen()` are the page's own functions that close and open that stream.
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
+`write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a comment, and
+`comment_of(text)` locates one. `choose(label)` clicks an entry in the menu of a post or comment. `board.stopped(name)` pauses a
+process of the site.
+
+Korean labels: 댓글 쓰기 (write a comment), 등록 (submit), 답글 (reply), 내용 (content), 저장 (save), 삭제 (delete), 수정 (edit),
+수정됨 (edited), 좋아요 (likes), 댓글 (comments), 새 글 N개 보기 (show N new posts). Other Korean strings are typed test data.
+"""
 
 import re
 
@@ -15,7 +25,7 @@ STREAM = "**/live?*"
 def watching(user: Visitor, path: str) -> Page:
     """Open a page and wait until its event stream is connected."""
     page = user.open(path)
-    expect(page.locator(".brokers i")).to_have_count(3)
+    expect(page.locator(".brokers i")).to_have_count(3)  # The header's three broker lights come from the stream.
     return page
 
 
@@ -28,7 +38,7 @@ def test_counts_update_in_another_browser(visitor: NewVisitor) -> None:
     expect(row.locator(".likes")).to_contain_text("0")
     writer.open(path).get_by_role("button", name=re.compile("좋아요 0")).click()
     expect(row.locator(".likes")).to_contain_text("1")
-    expect(row.locator(".n")).to_be_hidden()
+    expect(row.locator(".n")).to_be_hidden()  # The comment count, which is hidden at 0.
     writer.comment(path, "첫 댓글")
     expect(row.locator(".n")).to_contain_text("1")
 
@@ -67,7 +77,7 @@ def test_open_post_shows_its_edit_and_deletion(visitor: NewVisitor) -> None:
     expect(page.locator("article .prose")).to_have_text("고친 본문입니다.")
     writer.open(f"{path}/delete")
     writer.press("삭제")
-    expect(page.get_by_role("status")).to_have_text("삭제된 글입니다")
+    expect(page.get_by_role("status")).to_have_text("삭제된 글입니다")  # "This post was deleted"
     expect(page.locator("article .prose")).to_have_text("고친 본문입니다.")
     expect(row).to_have_class("gone")
 
@@ -88,7 +98,7 @@ def test_open_comment_shows_its_edit_and_deletion(visitor: NewVisitor) -> None:
     expect(reader.comment_of("고친 댓글").first).to_contain_text("수정됨")
     writer.choose("삭제", comment="고친 댓글")
     writer.press("삭제")
-    expect(page.get_by_text("삭제된 댓글입니다.")).to_be_visible()
+    expect(page.get_by_text("삭제된 댓글입니다.")).to_be_visible()  # "This comment was deleted."
     expect(page.locator(".thread .prose")).to_have_text(["답"])
 
 
@@ -99,7 +109,7 @@ def test_new_posts_are_announced_without_moving_the_list(visitor: NewVisitor) ->
     first = page.locator(".posts li").first
     before = first.bounding_box()
     title = f"새 글 {writer.name}"
-    writer.write(f"딴 게시판 {writer.name}", board="kafka")
+    writer.write(f"딴 게시판 {writer.name}", board="kafka")  # A post on another board is not announced.
     writer.write(title)
     news = page.get_by_role("link", name="새 글 1개 보기")
     expect(news).to_be_visible()
@@ -161,7 +171,7 @@ def test_hidden_page_closes_its_stream(visitor: NewVisitor) -> None:
 
 def test_header_marks_a_broker_that_is_down(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = watching(visitor(), "/")
-    expect(page.get_by_role("img", name="작동 중인 브로커: 3/3")).to_be_visible()
+    expect(page.get_by_role("img", name="작동 중인 브로커: 3/3")).to_be_visible()  # "Brokers running: 3/3"
     with board.stopped(board.broker_names()[1]):
         # The controller waits for its session to expire.
         expect(page.get_by_role("img", name="작동 중인 브로커: 2/3")).to_be_visible(timeout=60_000)

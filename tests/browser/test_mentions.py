@@ -1,4 +1,10 @@
-"""Completing a mention with the keyboard and with a Korean input method."""
+"""Browser test of autocompleting an @mention of a member, with the keyboard and with a Korean input method.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
+`write()` writes a post and returns the path, and `press(label)` clicks a button. `violations(page)` lists accessibility faults.
+
+Korean labels: 댓글 쓰기 (write a comment), 등록 (submit).
+"""
 
 import pytest
 from browser.accessibility import violations
@@ -21,13 +27,14 @@ def test_a_completed_name_is_linked_and_notified(visitor: NewVisitor) -> None:
     field, options = page.get_by_label("댓글 쓰기"), page.locator(".suggestions > *")
     field.press_sequentially("@탁")
     input_method = page.context.new_cdp_session(page)
+    # While 지훈 is being typed, the input method briefly shows 짛 (지 with the ㅎ of the next syllable). That must match too.
     input_method.send("Input.imeSetComposition", {"text": "짛", "selectionStart": 1, "selectionEnd": 1})
     expect(options).to_have_text(["탁지훈", "탁지훈(총무)"])
     assert violations(page) == []
     options.last.click()
     expect(field).to_have_value("@탁지훈(총무) ")
 
-    page.keyboard.insert_text("@zoe o")
+    page.keyboard.insert_text("@zoe o")  # Case and accents are ignored.
     expect(options).to_have_text(["Zoë O'Brien"])
     page.keyboard.press("Enter")
     page.keyboard.insert_text("@탁지")
@@ -37,4 +44,4 @@ def test_a_completed_name_is_linked_and_notified(visitor: NewVisitor) -> None:
     # The open list must neither cover the button nor move it when it closes.
     writer.press("등록")
     expect(page.locator("a.mention")).to_have_text(["@탁지훈(총무)", "@Zoë O'Brien"])
-    expect(named.page.locator("[data-unseen]")).to_have_text("1")
+    expect(named.page.locator("[data-unseen]")).to_have_text("1")  # The badge of unseen notifications.

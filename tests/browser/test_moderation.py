@@ -1,4 +1,13 @@
-"""Browser test of moderation: a spammer is reported and blocked, and staff remove the spam on a phone without JavaScript."""
+"""Browser test of moderation: a spammer is reported and blocked, and staff remove the spam on a phone without JavaScript.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a
+comment, and `comment_of(text)` locates one. `choose(label)` clicks an entry in the menu of a post or comment. `board.must(...)`
+runs a `./board` command, here to make an account staff.
+
+Korean labels: 신고 (report), 글로 돌아가기 (back to the post), 사유 (reason), 숨기기 (hide), 관리 (moderate), 숨김 해제 (unhide),
+차단 (block), 차단 해제 (unblock), 모두 삭제 (delete everything), 정지 (suspend), 로그인 (log in).
+"""
 
 import pytest
 from browser.conftest import NewVisitor
@@ -11,14 +20,14 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     member, spammer, staff = visitor(), visitor(script=False), visitor(script=False, width=360)
-    # First, because the first person of a board is staff in any case.
+    # The staff account signs up first, because a site's first account becomes staff in any case.
     board.must("token", staff.join(), "--staff", "--existing")
     member.join()
-    spam = f"싸게 팝니다 {spammer.join()}"
+    spam = f"싸게 팝니다 {spammer.join()}"  # "For sale, cheap"
     path = member.write(f"모임 안내 {member.name}")
     spammer.comment(path, spam)
 
-    # The member's open page follows the decisions about the comment.
+    # The member reports the comment. Staff hide it and restore it, and the member's open page shows both without a reload.
     member.choose("신고", comment=spam)
     member.press("신고")
     member.page.get_by_role("link", name="글로 돌아가기").click()
@@ -26,6 +35,7 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     card.get_by_label("사유").fill("광고")
     card.get_by_role("button", name="숨기기").click()
     expect(staff.page.locator("main")).not_to_contain_text(spam)
+    # "Hidden by staff. Reason: advertising"
     expect(member.page.locator(".thread")).to_contain_text("운영진이 숨긴 댓글입니다. 사유: 광고")
     expect(member.page.locator(".thread")).not_to_contain_text(spam)
     staff.open(path)
@@ -33,7 +43,7 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     staff.press("숨김 해제")
     expect(member.comment_of(spam)).to_be_visible()
 
-    # Of two new posts, the member is told about one.
+    # The member blocks the spammer. Of two new posts, the banner (.news) then announces only the staff's.
     member.open(f"/u/{spammer.name}")
     member.press("차단")
     member.page.get_by_role("button", name="차단 해제").wait_for()
@@ -45,11 +55,14 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     expect(member.page.locator(".news")).to_contain_text("1")
     expect(member.open("/b/django").locator("main")).not_to_contain_text(spam)
 
+    # Staff suspend the spammer and delete all their texts, which also logs the spammer out.
     staff.open(f"/mod/u/{spammer.name}").get_by_label("사유").first.fill("스팸")
     staff.page.get_by_label("모두 삭제").check()
     staff.press("정지")
-    expect(staff.page.locator("main")).to_contain_text("정지되었습니다")
+    expect(staff.page.locator("main")).to_contain_text("정지되었습니다")  # "has been suspended"
+    # "1 post, 1 comment"
     wait_until(lambda: "글 1개, 댓글 1개" in staff.open(f"/mod/u/{spammer.name}").content(), "the end of the removal")
     wait_until(lambda: spam not in spammer.open("/b/django").content(), "a list without the spam")
     expect(spammer.page.get_by_role("link", name="로그인", exact=True)).to_be_visible()
+    # The public moderation log has the three decisions.
     expect(spammer.open("/modlog").locator(".entries li", has_text=spammer.name)).to_have_count(3)

@@ -1,4 +1,9 @@
-"""Browser test of notifications: the badge on an open page, the notification list, and jumping to new comments."""
+"""Browser test of notifications: the badge on an open page, the notification list, and jumping to new comments.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `comment()` writes a comment. `violations(page)`
+lists accessibility faults.
+"""
 
 import pytest
 from browser.accessibility import violations
@@ -17,23 +22,26 @@ def test_comment_updates_the_authors_badge_and_shortcuts_jump_to_new_comments(vi
     page = author.open("/rules")
     place = page.locator(".bell").bounding_box()
     other.join()
+    # A "first comment", and a "second comment" that mentions the author. The badge counts both without moving the bell.
     other.comment(path, "첫 댓글")
     other.comment(path, f"@{author.name}님 둘째 댓글")
     expect(page.locator("[data-unseen]")).to_have_text("2")
     assert page.locator(".bell").bounding_box() == place
     expect(other.page.locator("[data-unseen]")).to_be_empty()
 
-    page.get_by_role("link", name="알림 2").click()
+    page.get_by_role("link", name="알림 2").click()  # "Notifications 2"
+    # "1 mention of me", "1 comment on my post"
     expect(page.locator(".notes b")).to_have_text(["나를 언급 1회", "내 글에 댓글 1개"])
     expect(page.locator("[data-unseen]")).to_be_empty()
     assert violations(page) == []
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
 
+    # The list shows "+2" new comments, and its link leads to the first of them.
     row = page.locator(".posts li", has_text=title)
     wait_until(lambda: author.open("/b/free") and row.locator(".plus", has_text="+2").count(), "the mark in the list")
     row.get_by_role("link", name=title).click()
     expect(page.locator(".thread li.new:target")).to_contain_text("첫 댓글")
     page.wait_for_load_state()
     for text in ("둘째 댓글", "첫 댓글"):
-        page.keyboard.press("n")
+        page.keyboard.press("n")  # Jumps to the next new comment, and wraps around.
         expect(page.locator(".thread li.new:has(:focus)")).to_contain_text(text)

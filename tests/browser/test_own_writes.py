@@ -1,6 +1,14 @@
 """Browser tests of read-your-own-writes: writers see their changes at once, even when read-view has not processed the events.
 
 The `late` fixture runs each test with read-view's consumer paused, and with read-view down altogether.
+
+read-view is the service that builds the lists of posts from Kafka events. `visitor()` returns a new browser profile (`Visitor`)
+on a running message board with sample data. Its `join()` signs up, `write()` writes a post and returns the path, and
+`press(label)` clicks a button. `choose(label)` clicks an entry in the menu of a post or comment. `board` is the running site:
+`stopped()` pauses processes, `page()` fetches HTML, and `post()`, `comment()` and `made()` call the REST API.
+
+Korean labels: 반영 중 (pending), 수정 (edit), 내용 (content), 저장 (save), 삭제 (delete), 글이 저장되었습니다 (your post is
+saved), 댓글 (comments), 좋아요 (likes).
 """
 
 import re
@@ -43,7 +51,7 @@ def test_writer_sees_a_new_post_in_the_list_marked_as_pending(visitor: NewVisito
         expect(user.page.locator("article .prose")).to_have_text("고친 본문입니다.")
     # The events were late, not lost.
     row = user.page.locator(".posts li", has_text=title)
-    wait_until(lambda: bool(user.open("/b/free")) and "반영 중" not in row.inner_text(), "the post as its event told it")
+    wait_until(lambda: bool(user.open("/b/free")) and "반영 중" not in row.inner_text(), "the pending mark to go")
 
 
 def test_post_is_marked_as_pending_until_its_event_is_processed(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
@@ -56,7 +64,7 @@ def test_post_is_marked_as_pending_until_its_event_is_processed(visitor: NewVisi
         lists = user.page.context.new_page()
         lists.goto("/b/free")
         expect(lists.get_by_text("글이 저장되었습니다.")).to_be_visible()
-    # Nobody loads the pages again.
+    # The notices disappear without a reload.
     expect(saved).to_have_count(0)
     expect(lists.get_by_text("글이 저장되었습니다.")).to_have_count(0)
     expect(lists.get_by_text("반영 중")).to_have_count(0)
@@ -90,7 +98,7 @@ def test_frequently_read_page_shows_an_edit_on_the_next_request(board: EmbeddedB
     article_id = board.post()["id"]
     comment_id = board.comment(article_id)["id"]
     for text in ("first edit", "second edit"):
-        # Long enough for the marker of the last change to expire.
+        # Read until the page is cached, which it is only after the marker of its last change has expired.
         until = time.monotonic() + 3
         while time.monotonic() < until:
             assert text not in board.page(f"/a/{article_id}")

@@ -1,4 +1,14 @@
-"""Browser tests of the main flows (sign up, write, reply, like, edit, delete), with and without JavaScript, at two widths."""
+"""Browser tests of the main flows (sign up, write, reply, like, edit, delete), with and without JavaScript, at two widths.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `sign_up()` and the faster `join()` create an account, `write()` and `send_post()` write a post and return the path, and
+`press(label)` clicks a button. `comment()` writes a comment, and `comment_of(text)` locates one. `choose(label)` clicks an entry
+in the menu of a post or comment. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+
+Korean labels: 글쓰기 (write a post), 답글 (reply), 등록 (submit), 수정 (edit), 제목 (title), 저장 (save), 삭제 (delete),
+내 메뉴 (my menu), 로그아웃 (log out), 로그인 (log in), 닉네임 (user name), 비밀번호 (password), 인용 (quote), 좋아요 (likes),
+댓글 (comments). Other Korean strings are typed test data.
+"""
 
 import re
 
@@ -48,13 +58,13 @@ def test_post_is_written_answered_edited_and_deleted(visitor: NewVisitor, script
     reader.page.get_by_role("link", name="숫자로도").click()
     expect(reader.comment_of("숫자로도")).to_be_in_viewport()
 
-    # Nobody but the writer can do that, and what is deleted says so. The reader's comment stays.
+    # Only the writer can edit. After the deletion the page says so, and the reader's comment stays.
     reader.open(path)
     expect(reader.page.locator("article").get_by_role("link", name="수정", include_hidden=True)).to_have_count(0)
     writer.choose("삭제")
     writer.press("삭제")
     reader.open(path)
-    expect(reader.page.get_by_role("heading", level=1)).to_have_text("작성자가 삭제한 글")
+    expect(reader.page.get_by_role("heading", level=1)).to_have_text("작성자가 삭제한 글")  # "Deleted by its author"
     expect(reader.page.locator("article .prose")).to_be_empty()
     expect(reader.comment_of("숫자로도")).to_be_visible()
 
@@ -70,7 +80,7 @@ def test_login_returns_to_the_page_that_required_it(visitor: NewVisitor, script:
     user.page.get_by_label("닉네임").fill(name)
     user.page.get_by_label("비밀번호").fill("not this one")
     user.press("로그인")
-    expect(user.page.get_by_role("alert")).to_contain_text("올바르지 않습니다")
+    expect(user.page.get_by_role("alert")).to_contain_text("올바르지 않습니다")  # "is incorrect"
     user.page.get_by_label("비밀번호").fill("correct horse battery staple")
     user.press("로그인")
     expect(user.page).to_have_url(re.compile("/b/kafka$"))
@@ -90,6 +100,7 @@ def test_one_click_quotes_a_comment(visitor, script):
     user.press("등록")
     expect(user.page.locator(".thread ol blockquote")).to_have_text(f"{name} 아이젠을 꼭 챙기세요")
     if script:
+        # With the first three characters selected, only those are quoted.
         user.page.locator(".thread .prose p").first.evaluate(
             "p => getSelection().setBaseAndExtent(p.firstChild, 0, p.firstChild, 3)"
         )

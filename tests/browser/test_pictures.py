@@ -1,4 +1,14 @@
-"""Browser tests of picture uploads on a phone: by file chooser, paste, drag and drop, and a plain form."""
+"""Browser tests of picture uploads on a phone: by file chooser, paste, drag and drop, and a plain form.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. A test fails if
+`complaints`, a visitor's browser console errors, is not empty at its end. `photo(size)` is a sideways JPEG with an EXIF
+orientation, and `shows_scene()` checks that an image shows it upright. While a picture uploads, the text has the placeholder
+[사진 N 올리는 중…] ("uploading picture N").
+
+Korean labels: 댓글 쓰기 (write a comment), 사진 (picture), 사진 설명 (picture description), 등록 (submit), 내용 (content),
+제목 (title), 사진 넣기 (add a picture), 파일 (file), 이전 사진 (previous picture).
+"""
 
 import re
 from pathlib import Path
@@ -18,7 +28,8 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 BOARD = "show"
 # Padded like a phone's motion photo, so that it exceeds the size limit of all other requests.
 PHOTO = FilePayload(name="IMG_1.jpg", mimeType="image/jpeg", buffer=photo((2000, 1000)) + bytes(2 << 20))
-GIVE = """(field, [kind, bytes]) => {
+# Pastes or drops a file with these bytes into a field.
+PASTE_OR_DROP = """(field, [kind, bytes]) => {
   const data = new DataTransfer();
   data.items.add(new File([new Uint8Array(bytes)], "image.png"));
   const options = { bubbles: true, cancelable: true, clipboardData: data, dataTransfer: data };
@@ -26,10 +37,10 @@ GIVE = """(field, [kind, bytes]) => {
 }"""
 
 
-def shown(user: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> None:
+def assert_picture_shown(user: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> None:
     """Assert that the picture fits the screen, has the expected aspect ratio, and is upright for guests too."""
     picture = user.page.get_by_role("img", name=alt)
-    expect(picture).to_have_js_property("naturalWidth", 1344)
+    expect(picture).to_have_js_property("naturalWidth", 1344)  # The width of the scaled-down version for pages.
     box = picture.bounding_box()
     assert box is not None and box["x"] + box["width"] <= 360 and box["width"] / box["height"] == pytest.approx(ratio, abs=0.05)
     image = opened(requests.get(f"{board.urls['web']}{picture.get_attribute('src')}", timeout=ANSWER_TIMEOUT_SECONDS).content)
@@ -53,23 +64,25 @@ def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board:
     page.route("**/pictures", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright inspects it
     with page.expect_request("**/pictures"):
         for kind in ("paste", "drop"):
-            text.evaluate(GIVE, [kind, list(photo())])
+            text.evaluate(PASTE_OR_DROP, [kind, list(photo())])
     user.press("등록")
     held[0].continue_()
     expect(user.comment_of("저도요").get_by_role("img")).to_have_count(3)
     expect(user.comment_of("저도요").locator(".gallery img")).to_have_count(3)
-    shown(user, board, "남산", ratio=4 / 3)
+    assert_picture_shown(user, board, "남산", ratio=4 / 3)
 
     text.fill("남는 글")
-    text.evaluate(GIVE, ["paste", list(b"<svg/>")])
+    text.evaluate(PASTE_OR_DROP, ["paste", list(b"<svg/>")])
+    # "is not a picture that can be uploaded"
     expect(page.locator(".attach .wrong")).to_contain_text("image.png: 게시판에 올릴 수 있는 사진이 아닙니다.")
     expect(text).to_have_value("남는 글")
     assert ["400" in line for line in user.complaints] == [True]
     user.complaints.clear()
+    # The web process never loads the image decoder.
     assert "/PIL/" not in Path(f"/proc/{board.pid('web')}/maps").read_text("utf-8")
 
 
-class SlowLine:
+class SlowUploader:
     """A member who writes a post, and whose uploads wait until the test lets each one go on."""
 
     def __init__(self, user: Visitor) -> None:
@@ -88,81 +101,82 @@ class SlowLine:
         )
 
     def next_upload(self) -> Route:
+        """Wait for the next held request, which the test then continues or answers."""
         # Playwright runs the route's handler only during one of its own calls.
         wait_until(lambda: self.page.title() and self._held, "an upload")
         return self._held.pop(0)
 
     def expect(self, text: str) -> None:
-        """`<60>` stands for the Markdown of the picture of that width."""
+        """Assert the editor's text. `<60>` stands for the Markdown of the picture of that width."""
         pattern = re.sub(r"<(\d+)>", r"!\\[사진\\]\\(/pictures/\\w+-\1x50\\.jpg\\)", re.escape(text).replace("\\\n", r"\n"))
         expect(self.text).to_have_value(re.compile(f"^{pattern}$"))
 
 
 def test_pictures_are_inserted_at_the_original_caret_while_typing_continues(visitor: NewVisitor) -> None:
     user = visitor()
-    line = SlowLine(user)
-    page, keys = line.page, line.page.keyboard
-    line.text.fill("Top.End.")
+    uploader = SlowUploader(user)
+    page, keys = uploader.page, uploader.page.keyboard
+    uploader.text.fill("Top.End.")
     for _ in "End.":
         keys.press("ArrowLeft")
-    line.choose(60, 70, 80)
-    line.expect("Top.\n[사진 1 올리는 중…]\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nEnd.")
+    uploader.choose(60, 70, 80)
+    uploader.expect("Top.\n[사진 1 올리는 중…]\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nEnd.")
     keys.type("Afterwards ever")
-    line.next_upload().continue_()
-    expect(line.status).to_have_text("사진 3장 중 2번째를 올리는 중…")
+    uploader.next_upload().continue_()
+    expect(uploader.status).to_have_text("사진 3장 중 2번째를 올리는 중…")  # "Uploading picture 2 of 3"
     keys.type("ybody ")
 
-    # The second is answered in the middle of a Korean syllable, and the next syllable follows without a pause.
+    # The second upload is answered in the middle of a Korean syllable, and the next syllable follows without a pause.
     ime = page.context.new_cdp_session(page)
 
     def compose(syllable: str) -> None:
         ime.send("Input.imeSetComposition", {"text": syllable, "selectionStart": 1, "selectionEnd": 1})
 
     compose("하")
-    line.next_upload().continue_()
-    expect(line.status).to_have_text("사진 3장 중 3번째를 올리는 중…")
-    line.expect("Top.\n<60>\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nAfterwards everybody 하End.")
+    uploader.next_upload().continue_()
+    expect(uploader.status).to_have_text("사진 3장 중 3번째를 올리는 중…")
+    uploader.expect("Top.\n<60>\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nAfterwards everybody 하End.")
     ime.send("Input.insertText", {"text": "하"})
     for syllable in ("ㅅ", "사", "산"):
         compose(syllable)
     ime.send("Input.insertText", {"text": "산"})
-    line.expect("Top.\n<60>\n<70>\n[사진 3 올리는 중…]\nAfterwards everybody 하산End.")
+    uploader.expect("Top.\n<60>\n<70>\n[사진 3 올리는 중…]\nAfterwards everybody 하산End.")
 
     # Sending waits for the last one.
     keys.type(". ")
     keys.press("Control+Enter")
-    line.next_upload().continue_()
+    uploader.next_upload().continue_()
     expect(page.locator("article .prose")).to_have_text("Top. Afterwards everybody 하산. End.")
     assert [picture.get_attribute("width") for picture in page.locator("article .prose img").all()] == ["60", "70", "80"]
 
 
 def test_failed_upload_shows_an_error_and_removes_its_placeholder(visitor: NewVisitor) -> None:
     user = visitor()
-    line = SlowLine(user)
-    page, keys, problems = line.page, line.page.keyboard, line.page.locator(".attach .wrong")
-    line.text.fill("Look")
-    line.choose(60, 70)
+    uploader = SlowUploader(user)
+    page, keys, problems = uploader.page, uploader.page.keyboard, uploader.page.locator(".attach .wrong")
+    uploader.text.fill("Look")
+    uploader.choose(60, 70)
     keys.type("More")
     user.press("등록")
-    line.next_upload().fulfill(body="the answer of a proxy")
-    line.next_upload().continue_()
-    line.expect("Look\n<70>\nMore")
-    expect(problems).to_contain_text(["60.jpg: 사진을 보내지 못했습니다."])
+    uploader.next_upload().fulfill(body="the answer of a proxy")
+    uploader.next_upload().continue_()
+    uploader.expect("Look\n<70>\nMore")
+    expect(problems).to_contain_text(["60.jpg: 사진을 보내지 못했습니다."])  # "The picture could not be sent."
 
     # The form was not sent. The member deletes the next placeholder, with its line breaks.
-    line.text.evaluate(GIVE, ["drop", list(photo((80, 50)))])
+    uploader.text.evaluate(PASTE_OR_DROP, ["drop", list(photo((80, 50)))])
     for _ in "\n[사진 3 올리는 중…]\n":
         keys.press("Backspace")
-    line.next_upload().continue_()
-    expect(problems).to_contain_text(["자리 표시가 지워져"])
-    line.expect("Look\n<70>\nMore")
+    uploader.next_upload().continue_()
+    expect(problems).to_contain_text(["자리 표시가 지워져"])  # "The placeholder was deleted"
+    uploader.expect("Look\n<70>\nMore")
 
     # A draft has no placeholder.
-    line.text.evaluate(GIVE, ["paste", list(photo((90, 50)))])
-    line.expect("Look\n<70>\nMore\n[사진 4 올리는 중…]\n")
+    uploader.text.evaluate(PASTE_OR_DROP, ["paste", list(photo((90, 50)))])
+    uploader.expect("Look\n<70>\nMore\n[사진 4 올리는 중…]\n")
     wait_until(lambda: r"More\n\n" in page.evaluate("Object.values(localStorage).join()"), "the draft")
-    line.next_upload().fulfill(body="the answer of a proxy")
-    line.expect("Look\n<70>\nMore")
+    uploader.next_upload().fulfill(body="the answer of a proxy")
+    uploader.expect("Look\n<70>\nMore")
 
 
 def test_oversized_file_does_not_lose_the_text_without_javascript(
@@ -177,24 +191,24 @@ def test_oversized_file_does_not_lose_the_text_without_javascript(
     page.get_by_label("내용").fill("남는 글")
     page.get_by_label("사진 넣기").set_input_files(tmp_path / "film.jpg")
     user.press("등록")
-    expect(page.locator(".wrong.strip")).to_contain_text("100 MB까지")
+    expect(page.locator(".wrong.strip")).to_contain_text("100 MB까지")  # "up to 100 MB"
     expect(page.get_by_label("내용")).to_have_value("남는 글")
     page.get_by_label("사진 넣기").set_input_files(PHOTO)
     page.get_by_label("사진 설명").fill("남산")
     user.press("등록")
-    shown(user, board, "남산")
+    assert_picture_shown(user, board, "남산")
 
 
 def test_post_with_pictures_and_a_file_has_thumbnails_a_viewer_and_a_download(visitor: NewVisitor) -> None:
     user = visitor(width=360)
-    line = SlowLine(user)
-    page = line.page
+    uploader = SlowUploader(user)
+    page = uploader.page
     page.unroute("**/pictures")
-    line.choose(60, 1400)
+    uploader.choose(60, 1400)
     with page.expect_file_chooser() as chooser:
         user.press("파일")
     chooser.value.set_files(FilePayload(name="3월 회의록.hwp", mimeType="application/x-hwp", buffer=b"minutes"))
-    expect(line.text).to_have_value(re.compile("/files/"))
+    expect(uploader.text).to_have_value(re.compile("/files/"))
     expect(page.locator(".thumbnails img").nth(1)).to_have_js_property("naturalWidth", 1344)
     page.locator(".thumbnails button").first.click()
     page.keyboard.insert_text("남산")

@@ -1,4 +1,9 @@
-"""Browser tests of the playground, which simulates three brokers in a page, both as an offline file and as a site."""
+"""Browser tests of the playground, which simulates three brokers in a page, both as an offline file and as a site.
+
+`build()` makes both forms, and `served()` serves a directory over HTTP. A `Visitor` is a Playwright browser profile, which fails
+the test on console errors. The simulation is deterministic: a seed and a "kind" (a mix of faults) give an event log with a fixed
+hash, its digest. The element #promise counts the acknowledged records that were lost.
+"""
 
 import os
 import re
@@ -18,7 +23,7 @@ from simulation.scenario import run
 pytestmark = pytest.mark.timeout(900)  # the first test also builds the page
 FILE_BYTES_MAX, SITE_BROTLI_BYTES_MAX = 9_000_000, 5_000_000
 FIREFOX_SECONDS = 300
-LOOKS: tuple[tuple[Theme, int], ...] = (("light", 1280), ("dark", 360))
+LOOKS: tuple[tuple[Theme, int], ...] = (("light", 1280), ("dark", 360))  # Theme and width.
 # The URL fragment of each part, and a selector that matches once the part has loaded.
 PARTS_OF_PAGE = (
     ("", "#kill-leader:enabled"),
@@ -78,7 +83,7 @@ def test_single_file_works_offline_and_shows_a_leader_failover(file: str, reader
     press.click()
     expect(reader.page.locator("#events")).to_contain_text(re.compile(r"article-topic·0: leader \d → \d, epoch 1"))
     expect(press).not_to_have_text(before)
-    reader.page.keyboard.press("r")
+    reader.page.keyboard.press("r")  # Restarts the killed broker.
     expect(reader.page.locator("#map .off")).to_have_count(0)
     assert reader.page.locator("#promise").inner_text().startswith("0 of ")
 
@@ -119,7 +124,7 @@ def test_record_can_be_traced_and_time_paused_and_stepped(file: str, reader: Vis
     reader.page.wait_for_function(STANDS_STILL)
     before = reader.page.evaluate("window.seen")
     for _ in range(30):
-        reader.page.keyboard.press(".")
+        reader.page.keyboard.press(".")  # One step of the simulation.
     reader.page.wait_for_function("before => document.getElementById('clock').textContent.split(' ')[0] !== before", arg=before)
 
 
@@ -171,6 +176,7 @@ def test_file_and_site_stay_within_their_size_budgets(built: Path) -> None:
 
 
 def test_playground_runs_in_firefox(built: Path, tmp_path: Path) -> None:
+    """Playwright cannot drive this Firefox, so the page GUEST kills the leader and posts what it saw to `reports`."""
     firefox = shutil.which("firefox-esr") or shutil.which("firefox")
     if firefox is None:
         pytest.skip("there is no Firefox; on Debian: apt-get install firefox-esr")

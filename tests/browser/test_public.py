@@ -1,4 +1,13 @@
-"""Tests of a public board behind a real Caddy proxy with TLS and docs/Caddyfile. The board is given only its public URL."""
+"""Tests of a public board behind a real Caddy proxy with TLS and docs/Caddyfile. The board is given only its public URL.
+
+`public.board` is the running site (`ask` calls a service directly), and `public.proxy.ask` sends a request through Caddy.
+`visitor()` returns a new browser profile: `sign_up()` creates an account, `write()` writes a post, and `press(label)` clicks a
+button. read-view is the service that builds the lists of posts from Kafka events.
+
+Korean labels: 콘솔 (console), 사이트 이름 (site name), 이용 규칙 (rules), 저장 (save), 주소 (address), 한국어 이름 (Korean name),
+게시판 만들기 (create a board), 위로 (move up), 제목 (title), 사진 (picture), 내용 (content), 사진 넣기 (add a picture),
+등록 (submit).
+"""
 
 import os
 import re
@@ -33,6 +42,8 @@ SHARED = ("/v1/decisions", "/v1/openapi")
 
 @dataclass(frozen=True)
 class Public:
+    """The running site and the proxy in front of it."""
+
     board: EmbeddedBoard
     proxy: Caddy
 
@@ -53,10 +64,10 @@ def public(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Public]:
     proxy = Caddy(tmp_path_factory.mktemp("caddy"))
     if not proxy.is_installed:
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
-    environment = {"BOARD_PUBLIC_URL": f"{proxy.url.upper()}/"}
+    environment = {"BOARD_PUBLIC_URL": f"{proxy.url.upper()}/"}  # Upper case and a trailing slash, which must be normalized.
     with (
         embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment) as board,
-        proxy.before(board.layout.port_base),
+        proxy.before(board.layout.port_base),  # Runs Caddy in front of the site's ports.
     ):
         yield Public(board, proxy)
 
@@ -82,6 +93,7 @@ def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: N
     assert public.proxy.ask("GET", "/live/page?of=/console").status == 404
     public.command("staff", writer.name)
     expect(writer.open("/mod/system").get_by_role("link", name="콘솔")).to_be_visible()
+    # As staff, name the site and write its rules. Then create a board ("hikes", 산행) and move it above "notices" (공지).
     for section, label, text in (("#look", "사이트 이름", "토요 등산 모임"), ("#rules", "이용 규칙", "광고는 안 됩니다.")):
         form = writer.open("/mod/settings").locator(section)
         form.get_by_label(label).fill(text)
@@ -106,6 +118,7 @@ def test_pictures_pass_the_proxy_and_a_text_survives_one_that_is_too_large(visit
     page = writer.open("/b/free/new")
     page.get_by_label("제목").fill("사진")
     page.get_by_label("내용").fill("남는 글")
+    # A file over the limit shows an error, and a smaller one the picture.
     for size, shown in ((110 * 10**6, ".wrong.strip"), (3 * 10**6, ".prose img")):
         file.write_bytes(photo())
         os.truncate(file, size)
@@ -170,6 +183,7 @@ def test_rate_limits_use_the_real_client_address_and_ignore_a_forged_header(publ
     name = public.account()["name"]
 
     def log_in(password: str, source: str, claimed: str) -> int:
+        """Log in from the loopback address `source`, with `claimed` as a forged X-Forwarded-For. Return the status."""
         headers = {"X-Forwarded-For": claimed}
         return public.proxy.ask("POST", "/v1/tokens", {"name": name, "password": password}, headers=headers, source=source).status
 

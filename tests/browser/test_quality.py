@@ -1,4 +1,10 @@
-"""Browser tests of every page's accessibility, download size and width, in both languages and themes, at two widths."""
+"""Browser tests of every page's accessibility, download size and width, in both languages and themes, at two widths.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. `paths()` gives the path of one page of each kind, by name. `further_paths()` adds the members' pages, and `staff_paths()`
+the staff's. `violations(page)` lists the accessibility faults that axe finds, and `small_targets(page)` the controls that are too
+small for a finger. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+"""
 
 import re
 
@@ -17,7 +23,7 @@ PHONE = 360
 # The first two have every theme, width and language between them, and all four have each width in each theme and each language.
 PROFILES = [("light", 1280, "ko"), ("dark", 360, "en"), ("light", 360, "ko"), ("dark", 1280, "en")]
 # Loads another page's HTML into the open one, without its script. Loading axe again would take longer than its checks.
-SHOW = """async path => {
+LOAD_IN_PLACE = """async path => {
     const answer = await fetch(path);
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     [document.title, document.body] = [page.title, page.body];
@@ -44,16 +50,16 @@ def test_member_and_staff_pages_are_accessible_and_do_not_scroll_sideways(
 ) -> None:
     staff, user = visitor(script=False), visitor(theme=theme, width=width, language=language)
     paths = staff.paths()
-    board.must("token", staff.join(), "--staff", "--existing")
+    board.must("token", staff.join(), "--staff", "--existing")  # Signs up, and makes that account staff.
     # A member with a report in the queue. The person of `paths` may be staff, for whom some pages do not exist.
     member = visitor(script=False)
     paths["person"] = f"/u/{member.join()}"
     member.open(member.further_paths(paths)["report"])
-    member.press("신고")
-    user.is_also(staff)
+    member.press("신고")  # "Report"
+    user.is_also(staff)  # Copies the staff's session cookie.
     page = user.open("/settings")
     for name, path in (user.further_paths(paths) | user.staff_paths(paths)).items():
-        assert page.evaluate(SHOW, path) == 200, name
+        assert page.evaluate(LOAD_IN_PLACE, path) == 200, name
         assert violations(page) == [], name
         assert width > PHONE or small_targets(page) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
@@ -84,7 +90,7 @@ def test_first_visit_stays_within_the_request_and_byte_budget(visitor: NewVisito
     again = transfers(user.page)
     user.open(path)
     user.page.wait_for_load_state("networkidle")
-    # A post's page makes one more request, for the progress of its event.
+    # On a second visit only the HTML is transferred. A post's page also asks how far its Kafka event has been processed.
     assert len([size for size in again if size]) == 1 + (name == "post")
 
 

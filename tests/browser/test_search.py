@@ -1,4 +1,11 @@
-"""Browser test of searching for a comment: by keyboard on a wide screen, and on a phone without JavaScript."""
+"""Browser test of searching for a comment: by keyboard on a wide screen, and on a phone without JavaScript.
+
+`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
+off. Its `press(label)` clicks a button. `board` calls the site's REST API: `post()` writes a post, `call()` sends any request,
+and `made()` also asserts success.
+
+Korean labels: 검색 (search), 게시판 (board).
+"""
 
 import secrets
 
@@ -14,6 +21,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 @pytest.mark.parametrize(("script", "width"), [(True, 1280), (False, 360)])
 def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard, script: bool, width: int) -> None:
     word, article_id = f"w{secrets.token_hex(6)}", board.post()["id"]
+    # "in Seoul": a search for 서울 (Seoul) must find the word with its suffix.
     board.made("comment", "POST", "comments", {"article_id": article_id, "content": f"서울에서 {word}"})
     wait_until(lambda: board.call("search", "GET", "search", q=word).json().get("items"), "the comment in the index")
     user = visitor(script=script, width=width)
@@ -27,7 +35,7 @@ def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard
     expect(page.locator(".found mark")).to_have_text(["서울", word])
     page.get_by_label("게시판").select_option("kafka")
     user.press("검색")
-    expect(page.get_by_text("찾은 결과가 없습니다")).to_be_visible()
+    expect(page.get_by_text("찾은 결과가 없습니다")).to_be_visible()  # "Nothing was found"
     page.go_back()
     page.locator(".found .t a").click()
     expect(page.locator(".thread li:target")).to_contain_text(word)

@@ -1,4 +1,14 @@
-"""Tests of the board after `docker compose up --build --wait`: commands, console, database roles, and broker outages."""
+"""Tests of the board after `docker compose up --build --wait`: commands, console, database roles, and broker outages.
+
+`project` is a running Compose project: `run(...)` runs a Compose command (`attempt` also lets it fail), `board(...)` runs the
+project's `board` command line tool, and `inside(container, ...)` runs a command in a container. The `board` fixture is a client
+of the running site: `post()`, `comment()` and `like()` write through the REST API, `call(service, method, path)` sends any
+request, and `made(...)` also asserts success and returns the JSON.
+
+read-view is the service that builds the lists of posts from Kafka events. That copy of the data is the "projection", and
+`board verify` compares it with the services' databases. The console is the set of pages that show the Kafka cluster. Korean
+titles are arbitrary test data.
+"""
 
 import re
 import shlex
@@ -26,9 +36,9 @@ E2E_TIMEOUT_SECONDS = 1200
 ANSWER_TIMEOUT_SECONDS = 30
 POSTS_EACH = 10
 PAUSE_SECONDS = 0.1
-OWNERS = [name for name, service in SERVICES.items() if service.database]
+SERVICES_WITH_DATABASE = [name for name, service in SERVICES.items() if service.database]
 # Run in a service's container: tries each of its own secrets, and the superuser's old password, for every role and database.
-OPENED = """
+TRY_ALL_LOGINS = """
 import glob, sys, psycopg
 passwords = [open(path).read().strip().split(":")[-1] for path in glob.glob("/passwords/*/pgpass")]
 for user in ("board", *sys.argv[1:]):
@@ -47,7 +57,8 @@ def board(project: Project) -> RunningBoard:
     return project.addresses()
 
 
-def shown(board: RunningBoard, article_id: str) -> bool:
+def is_projected(board: RunningBoard, article_id: str) -> bool:
+    """Whether read-view serves the post from its projection, which shows that the post's event has passed through Kafka."""
     answer = board.call("read-view", "GET", f"articles/{article_id}")
     return answer.ok and answer.headers["X-Source"] == "projection"
 
@@ -105,6 +116,7 @@ def test_seed_groups_and_verify_commands_work(project: Project) -> None:
 
 @pytest.mark.soak
 def test_verify_finds_the_ledger_of_an_earlier_load(project: Project) -> None:
+    """The ledger is the load generator's file of acknowledged writes ("promises"). It must outlive the command's container."""
     project.board("load", "--seconds", "3", "--rate", "20")
     assert re.search(r" [1-9]\d* promises of the ledger", project.board("verify"))
 
@@ -124,8 +136,9 @@ def test_local_guest_reads_the_console_but_not_deleted_text(board: RunningBoard)
 
 
 def test_a_service_opens_its_own_database_and_no_other(project: Project) -> None:
-    for name in OWNERS:
-        assert project.inside(name, "python3", "-c", OPENED, *OWNERS) == f"{name} {name} off"
+    for name in SERVICES_WITH_DATABASE:
+        # The only login that works: its own role and database, and no superuser.
+        assert project.inside(name, "python3", "-c", TRY_ALL_LOGINS, *SERVICES_WITH_DATABASE) == f"{name} {name} off"
 
 
 def test_valkey_is_the_version_that_board_up_runs(project: Project) -> None:
@@ -142,7 +155,7 @@ def test_corrupted_like_count_is_reported_by_verify_and_repaired(project: Projec
     def like_count() -> int:
         return int(board.made("read-view", "GET", f"articles/{article_id}")["like_count"])
 
-    wait_until(lambda: shown(board, article_id) and like_count() == 1, "the like in the projection", 120)
+    wait_until(lambda: is_projected(board, article_id) and like_count() == 1, "the like in the projection", 120)
     falsify = "local d = cjson.decode(redis.call('GET', KEYS[1])) d.likes.count = 99 redis.call('SET', KEYS[1], cjson.encode(d))"
     live = project.inside("valkey", "valkey-cli", "GET", "read_view:live")
     key = f"read_view:{live}:document:article:{article_id}"
@@ -150,8 +163,8 @@ def test_corrupted_like_count_is_reported_by_verify_and_repaired(project: Projec
     assert like_count() == 99
     verified = project.attempt("run", "--rm", "--no-TTY", "board", "verify")
     assert verified.returncode == 1 and article_id in verified.stdout
-    project.board("jobs")
-    wait_until(lambda: like_count() == 1, "the count of its origin", 120)
+    project.board("jobs")  # Runs the periodic jobs, one of which repairs the projection.
+    wait_until(lambda: like_count() == 1, "the article service's count", 120)
 
 
 def test_no_process_is_root(project: Project) -> None:
@@ -196,12 +209,12 @@ def test_board_keeps_working_while_a_broker_is_killed_and_rejoins(project: Proje
         away_from = len(ids)
         wait_until(lambda: len(ids) >= away_from + POSTS_EACH, "posts while it is away", 120)
         away = ids[away_from : away_from + POSTS_EACH]
-        wait_until(lambda: all(shown(board, post_id) for post_id in away), "posts in the projection while it is away", 120)
+        wait_until(lambda: all(is_projected(board, post_id) for post_id in away), "posts in the projection while it is away", 120)
         assert project.states()["broker-2"].startswith("exited 137")
         wait_until(lambda: in_sync_everywhere(board, [1, 3]), "an ISR without it", 120)
         project.run("up", "--wait", "--no-deps", "broker-2")
     wait_until(lambda: in_sync_everywhere(board, [1, 2, 3]), "three replicas in sync", 120)
-    wait_until(lambda: all(shown(board, post_id) for post_id in ids), "all posts in the projection", 120)
+    wait_until(lambda: all(is_projected(board, post_id) for post_id in ids), "all posts in the projection", 120)
 
 
 @pytest.mark.soak
@@ -209,9 +222,9 @@ def test_posts_are_accepted_while_all_brokers_are_down(project: Project, board: 
     project.run("kill", *BROKERS)
     article_id = board.post("브로커 없이")["id"]
     board.like(article_id, 1)
-    assert not shown(board, article_id)
+    assert not is_projected(board, article_id)
     project.run("up", "--wait", "--no-deps", *BROKERS)
-    wait_until(lambda: shown(board, article_id), "the post in the projection", 120)
+    wait_until(lambda: is_projected(board, article_id), "the post in the projection", 120)
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["like_count"] == 1, "the like", 120)
 
 
@@ -225,8 +238,8 @@ def test_data_survives_down_and_up_including_a_database_without_its_own_role(pro
     project.run("down", "--timeout", "15")
     project.run("up", "--wait")
     assert board.made("article", "GET", f"articles/{article_id}")["title"] == "다시 만나요"
-    wait_until(lambda: shown(board, article_id), "the post in the projection", 120)
+    wait_until(lambda: is_projected(board, article_id), "the post in the projection", 120)
     assert board.made("read-view", "GET", f"articles/{article_id}")["comment_count"] == 1
     later = board.post("그 뒤에")["id"]
-    wait_until(lambda: shown(board, later), "a later post in the projection", 120)
-    assert project.inside("comment", "python3", "-c", OPENED, *OWNERS) == "comment comment off"
+    wait_until(lambda: is_projected(board, later), "a later post in the projection", 120)
+    assert project.inside("comment", "python3", "-c", TRY_ALL_LOGINS, *SERVICES_WITH_DATABASE) == "comment comment off"

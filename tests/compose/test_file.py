@@ -1,4 +1,9 @@
-"""Static checks of docker-compose.yml (through `docker compose config`) and the Dockerfile. Nothing is built or started."""
+"""Static checks of docker-compose.yml (through `docker compose config`) and the Dockerfile. Nothing is built or started.
+
+`Project()` is a Compose project with free ports, whose `run(...)` returns the output of a Compose command. `engine` skips a test
+without Docker. SERVICES are the Django services, RUNNING the long-running containers, ONCE those that run once and exit, and
+PORTS the names of the environment variables that choose the published ports.
+"""
 
 import os
 from typing import Any
@@ -94,6 +99,7 @@ def test_images_contain_nothing_specific_to_the_build_machine() -> None:
     ignored = (ROOT / ".dockerignore").read_text().splitlines()
     assert "*" in ignored
     assert "**/tests" in ignored
+    # The sources of each COPY from the build context must be exactly what .dockerignore lets through with "!".
     copies = [line.split()[1:-1] for line in recipe.splitlines() if line.startswith("COPY ") and "--from" not in line]
     copied = {source.split("/")[0] for sources in copies for source in sources}
     assert copied == {line[1:] for line in ignored if line.startswith("!")}
@@ -102,11 +108,12 @@ def test_images_contain_nothing_specific_to_the_build_machine() -> None:
 
 def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(containers: Containers) -> None:
     def having(volume: str) -> set[str]:
+        """Return the containers that mount this volume."""
         return {
             name for name, container in containers.items() if any(v["source"] == volume for v in container.get("volumes", []))
         }
 
-    operators = {"board", "restore", "republish", "purge"}
+    operators = {"board", "restore", "republish", "purge"}  # The containers that run administrative commands.
     assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "secrets"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):

@@ -1,4 +1,8 @@
-"""The broker's image in place of Kafka's: under Testcontainers for Python and Java, and under `docker run`."""
+"""Tests that the Docker image of tinykraft, the project's broker, can replace Kafka's: in Testcontainers and `docker run`.
+
+`LocalKafkaContainer` is Testcontainers' KafkaContainer with this image, `docker(...)` runs a Docker command and returns its
+output, and `engine` skips the tests without Docker.
+"""
 
 import os
 import subprocess
@@ -13,7 +17,7 @@ from tinykraft.cli.main import COMMANDS
 from waiting import wait_until
 
 TIMEOUT_SECONDS = 60
-JAVA_CASES = ["apache", "confluent", "sasl", "zookeeper", "kraft", "listener"]
+JAVA_CASES = ["apache", "confluent", "sasl", "zookeeper", "kraft", "listener"]  # The container set-ups in KafkaModules.java.
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -39,7 +43,7 @@ def test_testcontainers_python_starts_it_in_zookeeper_mode() -> None:
         round_trip(container, {})
         output, errors = container.get_logs()
         assert b"[KafkaServer id=7] started" in output
-        assert b"cluster of its own" in errors
+        assert b"cluster of its own" in errors  # The broker ignores ZooKeeper, and says so.
         assert b"tc-start.sh" not in errors, "a line of the library's script failed"
 
 
@@ -56,6 +60,7 @@ def test_a_start_script_can_add_a_scram_user() -> None:
         def configure(self) -> None:
             self.security_protocol_map = "BROKER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT"
             super().configure()
+            # Add the user to the format command. The final `env` prints the environment, which the last assertion checks.
             self.boot_command = self.boot_command.replace(" -c ", ' --add-scram "SCRAM-SHA-512=[name=a,password=b]" -c ') + "env"
 
     container = WithUser().with_kraft().with_env("KAFKA_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512")
@@ -115,6 +120,7 @@ def shell(script: str) -> str:
 
 
 def test_no_program_hides_a_command_of_tinykraft() -> None:
+    """Only `groups` is both a subcommand and a program on the image's PATH, and the entry point must run the subcommand."""
     assert shell(f"type -P {' '.join(COMMANDS)}; true") == "/usr/bin/groups\n"
     assert "tinykraft groups" in docker("run", "--rm", "--network=none", IMAGE, "groups", "--help")
     assert "tinykraft COMMAND" in docker("run", "--rm", "--network=none", IMAGE, "--help")

@@ -1,4 +1,10 @@
-"""The procedures of docs/operating.md under Compose: erasing, a public address, a backup in another project, and securing."""
+"""Tests the procedures of docs/operating.md under Compose: erasure, a public address, backup and restore, and secure mode.
+
+`project` is a running Compose project: `run(...)` runs a Compose command (`attempt` also lets it fail), `board(...)` runs the
+project's `board` command line tool, and `inside(container, ...)` runs a command in a container. `project.addresses()` is a client
+of the site's REST API. `board purge` erases deleted content from all files, and `board verify` compares the data built from Kafka
+events (the "projection") with the services' databases.
+"""
 
 import re
 import subprocess
@@ -12,7 +18,8 @@ from waiting import TIMEOUT_SECONDS, wait_until
 from .conftest import BROKERS, COMMAND_TIMEOUT_SECONDS, Project
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
-WRITE = """
+# Produces to article-topic with the container's own credentials, and prints the error.
+FORBIDDEN_WRITE = """
 from confluent_kafka import Producer
 from tinykraft_wire.client.client_file import ClientFile
 producer = Producer({"bootstrap.servers": "broker-1:19092", **ClientFile.read("/secrets/client.properties").for_producer()})
@@ -22,13 +29,14 @@ producer.flush(60)
 
 
 def piped(project: Project, *words: str, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
+    """Run a one-off container with `given` as its standard input, and return the finished process with its binary output."""
     command = project.command("run", "--rm", "--no-TTY", *words)
     return subprocess.run(
         command, env=project.environment, input=given, capture_output=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False
     )
 
 
-def holders(project: Project, text: str) -> set[str]:
+def containers_with(project: Project, text: str) -> set[str]:
     """The containers that have the text in a file of their data."""
     places = {**dict.fromkeys(BROKERS, "/var/lib/kafka/data"), "valkey": "/data", "postgres": "/var/lib/postgresql/data"}
     found = {name: project.attempt("exec", "--no-TTY", name, "grep", "-rlaF", text, place) for name, place in places.items()}
@@ -41,12 +49,13 @@ def test_deleted_account_is_erased_from_every_volume(project: Project) -> None:
     headers = {"Authorization": f"Bearer {project.board('token', name).strip()}"}
     post = board.ask("article", "POST", "articles", {"board_id": "1", "title": text, "content": text}, headers=headers).json()
     board.comment(post["id"])
-    wait_until(lambda: holders(project, text) == {*BROKERS, "valkey", "postgres"}, "the text in every store")
+    wait_until(lambda: containers_with(project, text) == {*BROKERS, "valkey", "postgres"}, "the text in every store")
     project.board("delete-account", name)
     project.board("purge")
+    # Makes PostgreSQL recycle the write-ahead log, which still has the text.
     project.inside("postgres", "psql", "-U", "board", "postgres", "-c", "SELECT pg_switch_wal()", "-c", "CHECKPOINT")
-    assert (holders(project, text), holders(project, name)) == (set(), set())
-    assert "댓글" in board.page(f"/a/{post['id']}")
+    assert (containers_with(project, text), containers_with(project, name)) == (set(), set())
+    assert "댓글" in board.page(f"/a/{post['id']}")  # The other person's comment (댓글) stays.
     assert "no difference" in project.board("verify")
 
 
@@ -98,10 +107,11 @@ def test_board_switched_to_secure_mode_stays_secured(project: Project, monkeypat
     with monkeypatch.context() as patch:
         patch.setenv("BOARD_SECURE", "on")
         project.run("up", "--wait")
+        # Secure mode turns on authentication. The second `up` below lacks the variable, and must not turn it off.
         assert "NOAUTH" in project.inside("valkey", "valkey-cli", "PING")
     project.run("up", "--wait")
     assert "NOAUTH" in project.inside("valkey", "valkey-cli", "PING")
-    assert project.inside("popular-worker", "python3", "-c", WRITE) == "TOPIC_AUTHORIZATION_FAILED"
+    assert project.inside("popular-worker", "python3", "-c", FORBIDDEN_WRITE) == "TOPIC_AUTHORIZATION_FAILED"
     assert project.inside("popular-worker", "stat", "--format=%a", "/secrets/client.properties") == "600"
     board.comment(article_id)
     project.board("purge")

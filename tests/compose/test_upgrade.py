@@ -1,4 +1,10 @@
-"""Upgrade test: today's docker-compose.yml opens the volumes that the Compose file of an earlier commit wrote."""
+"""Upgrade test: today's docker-compose.yml opens the volumes that the Compose file of an earlier commit wrote.
+
+`Project` is a Compose project: `run(...)` runs a Compose command, `inside(...)` a command in a container, and `board(...)` the
+project's command line tool. `addresses()` is a client of the REST API, whose `call` sends a token, `ask` sends none, and `made`
+returns the JSON of a successful call. read-view is the service that builds a "projection" of the posts from Kafka events, which
+`board verify` compares with the databases. `engine` skips the test without Docker.
+"""
 
 import subprocess
 from dataclasses import replace
@@ -22,6 +28,7 @@ def test_post_written_by_an_earlier_version_survives_the_upgrade(
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
     today = Project()
+    # The same project name, ports and volumes, with the old checkout's file.
     earlier, board = replace(today, root=tmp_path), today.addresses()
     try:
         earlier.run("up", "--build", "--wait")

@@ -1,4 +1,11 @@
-"""Conformance tests of ACLs and quotas through librdkafka, Kafka's tools and ours, against tinykraft and Apache Kafka."""
+"""Conformance tests of ACLs and quotas through librdkafka, Kafka's tools and ours, against tinykraft and Apache Kafka.
+
+"Ours" is tinykraft, the project's Kafka-compatible broker. `guarded()` starts either broker with the authorizer and SASL logins;
+only `admin` is a super user. On it, `create` makes a topic, `grant` adds ACLs, `settings(user)` configures librdkafka, and
+`raw(user)` opens a connection whose `ask` sends one request. `allow(user, operation, resource type, name)` makes an ACL, in which
+a name that ends in a dash is a prefix. `built(cls, values, version)` builds a request from dicts. `soak_after(n, cases)` leaves
+all but the first n cases to the slow soak tier.
+"""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -62,7 +69,7 @@ def kafkas_tool(as_admin: tuple[str, ...], kafka_jars: str) -> Command:
     return run
 
 
-def sent(producer: Producer, topic: str) -> int:
+def delivery_error(producer: Producer, topic: str) -> int:
     """Produce one record and return the error code of its delivery, or 0."""
     errors: list[Any] = []
     producer.produce(topic, b"v", on_delivery=lambda error, message: errors.append(error))
@@ -77,7 +84,7 @@ def test_user_can_write_and_read_allowed_topics_until_the_acls_are_removed(broke
     wait_until(lambda: allow("alice", "READ", "GROUP", "billing") in broker.acls(), "the ACLs")
     producer = Producer(broker.settings("alice") | {"enable.idempotence": True})
     assert list(producer.list_topics(timeout=WAIT_S).topics) == ["orders"]
-    assert (sent(producer, "orders"), sent(producer, "secrets")) == (0, KafkaError.TOPIC_AUTHORIZATION_FAILED)
+    assert (delivery_error(producer, "orders"), delivery_error(producer, "secrets")) == (0, KafkaError.TOPIC_AUTHORIZATION_FAILED)
     consumer = Consumer(broker.settings("alice") | {"group.id": "billing", "auto.offset.reset": "earliest"})
     try:
         consumer.subscribe(["orders"])
@@ -95,11 +102,11 @@ def test_transaction_needs_an_acl_on_its_id_but_none_on_the_cluster(broker: Guar
     producer = Producer(broker.settings("bob") | {"transactional.id": "bob-1"})
     producer.init_transactions(WAIT_S)
     producer.begin_transaction()
-    assert sent(producer, "ledger") == 0
+    assert delivery_error(producer, "ledger") == 0
     producer.commit_transaction(WAIT_S)
-    # The next one begins when the markers are written.
+    # A second transaction can begin only after the markers of the first are written, so this checks those too.
     producer.begin_transaction()
-    assert sent(producer, "ledger") == 0
+    assert delivery_error(producer, "ledger") == 0
     producer.abort_transaction(WAIT_S)
     with pytest.raises(KafkaException) as refused:
         Producer(broker.settings("bob") | {"transactional.id": "carol-1"}).init_transactions(WAIT_S)
@@ -107,6 +114,10 @@ def test_transaction_needs_an_acl_on_its_id_but_none_on_the_cluster(broker: Guar
 
 
 def test_controller_authorizes_the_client_named_in_a_forwarded_envelope(broker: Guarded) -> None:
+    """A broker forwards an admin request to the controller in an Envelope, with the client's principal and address.
+
+    The test builds that with the broker's own helpers, for a non-ASCII user name. 7 is the version of CreateTopics.
+    """
     broker.grant(*(allow("지수", "CREATE", "TOPIC", "sent")._replace(host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")))
     topic = {"name": "sent", "num_partitions": 1, "replication_factor": 1}
     request = built(CreateTopicsRequest, {"topics": [topic], "validate_only": True}, 7)
@@ -164,6 +175,7 @@ def test_both_tools_set_quotas(broker: Guarded, our_tool: Command, kafkas_tool: 
 
 
 def alter_quota(broker: Guarded, entity: dict[str, str | None], key: str, value: float) -> int:
+    """Set one quota, and return the error code. An entity name of None is the default entity."""
     parts = [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()]
     values = {"entries": [{"entity": parts, "ops": [{"key": key, "value": value}]}]}
     with broker.raw("admin") as admin:

@@ -2,6 +2,10 @@
 
 Each test runs against tinykraft and Apache Kafka. A message is compared only where both brokers use the same words. Deliberate
 differences (tinykraft lists the allowed values, and rejects unknown settings) are covered by the controller's unit tests.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name. `Raw` is a minimal client whose `ask(request, version)` sends one
+request and returns the response. The cluster's only broker has id 1. In the tables, an expected text of None is not compared.
 """
 
 from collections.abc import Iterator, Sequence
@@ -36,12 +40,12 @@ from .conftest import Target
 from .raw import Raw
 
 TIMEOUT_MS = 30_000
-STRANGER = UUID(int=77)
-TOPIC, BROKER = 2, 4
-DYNAMIC_TOPIC_CONFIG = 1
+UNKNOWN_TOPIC_ID = UUID(int=77)
+TOPIC, BROKER = 2, 4  # The protocol's resource types.
+DYNAMIC_TOPIC_CONFIG = 1  # The config source of a setting that was made on the topic.
 SET, DELETE, APPEND, SUBTRACT = range(4)
 # A topic or resource, the code, and the text; None where the brokers use words of their own.
-Told = tuple[str | None, str, str | None]
+Result = tuple[str | None, str, str | None]
 INVALID_COUNT = "Number of partitions was set to an invalid non-positive value."
 INVALID_FACTOR = "Replication factor must be larger than 0, or -1 to use the default value."
 
@@ -53,18 +57,20 @@ def raw(target: Target) -> Iterator[Raw]:
 
 
 @pytest.fixture
-def there(raw: Raw, target: Target) -> str:
+def existing(raw: Raw, target: Target) -> str:
     """Create a topic with two partitions and return its name."""
     name = target.fresh("there")
-    assert told(raw, create(topic(name, 2))) == [(name, "NONE")]
+    assert codes(raw, create(topic(name, 2))) == [(name, "NONE")]
     return name
 
 
-def told(raw: Raw, request: Request, version: int | None = None) -> list[tuple[str | None, str]]:
-    return [(name, code) for name, code, _ in said(raw, request, version)]
+def codes(raw: Raw, request: Request, version: int | None = None) -> list[tuple[str | None, str]]:
+    """Send a request, and return the (name, error code) of each result."""
+    return [(name, code) for name, code, _ in results_of(raw, request, version)]
 
 
-def said(raw: Raw, request: Request, version: int | None = None) -> list[Told]:
+def results_of(raw: Raw, request: Request, version: int | None = None) -> list[Result]:
+    """Send a request, and return the (name, error code, message) of each result, sorted."""
     answer: Any = raw.ask(request, version)
     results = next(getattr(answer, name) for name in ("topics", "responses", "results") if hasattr(answer, name))
     found = [
@@ -81,6 +87,7 @@ def said(raw: Raw, request: Request, version: int | None = None) -> list[Told]:
 def topic(
     name: str, partitions: int = 1, factor: int = 1, assignments: Sequence[tuple[int, list[int]]] = (), **configs: str | None
 ) -> CreatableTopic:
+    """Describe a topic to create. `assignments` are (partition, broker ids), and `_` in a config's name stands for a dot."""
     return CreatableTopic(
         name=name,
         num_partitions=partitions,
@@ -102,6 +109,7 @@ def delete(*names: str | None, ids: Sequence[UUID] = ()) -> DeleteTopicsRequest:
 
 
 def grow(name: str, count: int, assignments: Sequence[list[int]] | None = None) -> CreatePartitionsTopic:
+    """Describe the growth of a topic to `count` partitions. `assignments` has the broker ids of each new partition."""
     made = None if assignments is None else [CreatePartitionsAssignment(broker_ids=brokers) for brokers in assignments]
     return CreatePartitionsTopic(name=name, count=count, assignments=made)
 
@@ -113,6 +121,7 @@ def partitions(*topics: CreatePartitionsTopic, validate_only: bool = False) -> C
 def alter(
     name: str, *changes: tuple[str, int, str | None], kind: int = TOPIC, validate_only: bool = False
 ) -> IncrementalAlterConfigsRequest:
+    """Build an IncrementalAlterConfigs request from (key, operation, value) changes."""
     configs = [AlterableConfig(name=key, config_operation=operation, value=value) for key, operation, value in changes]
     resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
     return IncrementalAlterConfigsRequest(resources=[resource], validate_only=validate_only)
@@ -147,51 +156,53 @@ def alter(
     ],
 )
 def test_invalid_topic_is_not_created(raw: Raw, made: CreatableTopic, code: str, text: str | None) -> None:
-    ((name, found, words),) = said(raw, create(made))
+    ((name, found, words),) = results_of(raw, create(made))
     assert (name, found) == (made.name, code)
     assert text in (None, words)
 
 
-def test_existing_or_colliding_topic_name_is_rejected(raw: Raw, there: str) -> None:
-    twin = there.replace("-", ".")
-    assert told(raw, create(topic(twin))) == [(twin, "NONE")]
+def test_existing_or_colliding_topic_name_is_rejected(raw: Raw, existing: str) -> None:
+    twin = existing.replace("-", ".")  # Kafka rejects names that differ only in "." and "_".
+    assert codes(raw, create(topic(twin))) == [(twin, "NONE")]
     other = twin.replace(".", "_")
-    assert said(raw, create(topic(there))) == [(there, "TOPIC_ALREADY_EXISTS", f"Topic '{there}' already exists.")]
+    assert results_of(raw, create(topic(existing))) == [(existing, "TOPIC_ALREADY_EXISTS", f"Topic '{existing}' already exists.")]
     text = f"Topic '{other}' collides with existing topic: {twin}"
-    assert said(raw, create(topic(other))) == [(other, "INVALID_TOPIC_EXCEPTION", text)]
+    assert results_of(raw, create(topic(other))) == [(other, "INVALID_TOPIC_EXCEPTION", text)]
 
 
 def test_topic_named_twice_in_one_request_is_rejected(raw: Raw, target: Target) -> None:
     twice, once = target.fresh("twice"), target.fresh("zonce")
-    found = said(raw, create(topic(twice), topic(twice), topic(twice), topic(once)))
+    found = results_of(raw, create(topic(twice), topic(twice), topic(twice), topic(once)))
     assert found == [(twice, "INVALID_REQUEST", "Duplicate topic name."), (once, "NONE", None)]
 
 
-def test_validate_only_changes_nothing(raw: Raw, target: Target, there: str) -> None:
+def test_validate_only_changes_nothing(raw: Raw, target: Target, existing: str) -> None:
     name = target.fresh("alpha")
     for _ in range(2):
-        found = told(raw, create(topic(name), topic(there), validate_only=True))
-        assert found == [(name, "NONE"), (there, "TOPIC_ALREADY_EXISTS")]
-    assert told(raw, partitions(grow(there, 4), validate_only=True)) == [(there, "NONE")]
-    assert told(raw, partitions(grow(there, 3))) == [(there, "NONE")]
-    assert told(raw, alter(there, ("retention.ms", SET, "5"), validate_only=True)) == [(there, "NONE")]
+        found = codes(raw, create(topic(name), topic(existing), validate_only=True))
+        assert found == [(name, "NONE"), (existing, "TOPIC_ALREADY_EXISTS")]
+    assert codes(raw, partitions(grow(existing, 4), validate_only=True)) == [(existing, "NONE")]
+    assert codes(raw, partitions(grow(existing, 3))) == [(existing, "NONE")]
+    assert codes(raw, alter(existing, ("retention.ms", SET, "5"), validate_only=True)) == [(existing, "NONE")]
 
 
-def test_delete_topics_returns_kafkas_error_codes(raw: Raw, there: str) -> None:
+def test_delete_topics_returns_kafkas_error_codes(raw: Raw, existing: str) -> None:
     missing = "This server does not host this topic-partition."
-    assert said(raw, delete("no-such")) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
-    assert said(raw, delete("__cluster_metadata")) == [("__cluster_metadata", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
-    assert said(raw, delete(there, there)) == [(there, "INVALID_REQUEST", "Duplicate topic name.")]
-    assert said(raw, delete(None)) == [(None, "INVALID_REQUEST", "Neither topic name nor id were specified.")]
-    assert said(raw, delete(ids=[STRANGER])) == [(None, "UNKNOWN_TOPIC_ID", "This server does not host this topic ID.")]
-    assert said(raw, delete(ids=[STRANGER] * 2)) == [(None, "INVALID_REQUEST", "Duplicate topic id.")]
-    both = DeleteTopicsRequest(topics=[DeleteTopicState(name=there, topic_id=STRANGER)], timeout_ms=TIMEOUT_MS)
-    assert said(raw, both) == [(there, "INVALID_REQUEST", "You may not specify both topic name and topic id.")]
-    assert told(raw, DeleteTopicsRequest(topic_names=["no-such"], timeout_ms=TIMEOUT_MS), 3) == [
+    assert results_of(raw, delete("no-such")) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
+    assert results_of(raw, delete("__cluster_metadata")) == [("__cluster_metadata", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
+    assert results_of(raw, delete(existing, existing)) == [(existing, "INVALID_REQUEST", "Duplicate topic name.")]
+    assert results_of(raw, delete(None)) == [(None, "INVALID_REQUEST", "Neither topic name nor id were specified.")]
+    assert results_of(raw, delete(ids=[UNKNOWN_TOPIC_ID])) == [
+        (None, "UNKNOWN_TOPIC_ID", "This server does not host this topic ID.")
+    ]
+    assert results_of(raw, delete(ids=[UNKNOWN_TOPIC_ID] * 2)) == [(None, "INVALID_REQUEST", "Duplicate topic id.")]
+    both = DeleteTopicsRequest(topics=[DeleteTopicState(name=existing, topic_id=UNKNOWN_TOPIC_ID)], timeout_ms=TIMEOUT_MS)
+    assert results_of(raw, both) == [(existing, "INVALID_REQUEST", "You may not specify both topic name and topic id.")]
+    assert codes(raw, DeleteTopicsRequest(topic_names=["no-such"], timeout_ms=TIMEOUT_MS), 3) == [
         ("no-such", "UNKNOWN_TOPIC_OR_PARTITION")
     ]
-    assert said(raw, delete(there)) == [(there, "NONE", None)]
-    assert told(raw, delete(there)) == [(there, "UNKNOWN_TOPIC_OR_PARTITION")]
+    assert results_of(raw, delete(existing)) == [(existing, "NONE", None)]
+    assert codes(raw, delete(existing)) == [(existing, "UNKNOWN_TOPIC_OR_PARTITION")]
 
 
 @pytest.mark.parametrize(
@@ -210,14 +221,16 @@ def test_delete_topics_returns_kafkas_error_codes(raw: Raw, there: str) -> None:
     ],
 )
 def test_create_partitions_validates_the_count_and_assignments(
-    raw: Raw, there: str, count: int, assignments: list[list[int]] | None, code: str
+    raw: Raw, existing: str, count: int, assignments: list[list[int]] | None, code: str
 ) -> None:
-    assert told(raw, partitions(grow(there, count, assignments))) == [(there, code)]
+    assert codes(raw, partitions(grow(existing, count, assignments))) == [(existing, code)]
 
 
-def test_create_partitions_rejects_unknown_and_duplicate_topics(raw: Raw, there: str) -> None:
-    assert told(raw, partitions(grow("no-such", 3))) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION")]
-    assert said(raw, partitions(grow(there, 3), grow(there, 4))) == [(there, "INVALID_REQUEST", "Duplicate topic name.")]
+def test_create_partitions_rejects_unknown_and_duplicate_topics(raw: Raw, existing: str) -> None:
+    assert codes(raw, partitions(grow("no-such", 3))) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION")]
+    assert results_of(raw, partitions(grow(existing, 3), grow(existing, 4))) == [
+        (existing, "INVALID_REQUEST", "Duplicate topic name.")
+    ]
 
 
 @pytest.mark.parametrize(
@@ -243,10 +256,10 @@ def test_create_partitions_rejects_unknown_and_duplicate_topics(raw: Raw, there:
     ],
 )
 def test_incremental_topic_config_changes_return_kafkas_error_codes(
-    raw: Raw, there: str, changes: list[tuple[str, int, str | None]], code: str, text: str | None
+    raw: Raw, existing: str, changes: list[tuple[str, int, str | None]], code: str, text: str | None
 ) -> None:
-    ((name, found, words),) = said(raw, alter(there, *changes))
-    assert (name, found) == (there, code)
+    ((name, found, words),) = results_of(raw, alter(existing, *changes))
+    assert (name, found) == (existing, code)
     assert text in (None, words)
 
 
@@ -265,46 +278,47 @@ def test_incremental_topic_config_changes_return_kafkas_error_codes(
 def test_invalid_config_change_is_rejected(
     raw: Raw, kind: int, name: str, key: str, value: str, code: str, text: str | None
 ) -> None:
-    ((_, found, words),) = said(raw, alter(name, (key, SET, value), kind=kind))
+    ((_, found, words),) = results_of(raw, alter(name, (key, SET, value), kind=kind))
     assert found == code
     assert text in (None, words)
 
 
-def test_config_resource_named_twice_is_rejected(raw: Raw, there: str) -> None:
-    request = alter(there, ("retention.ms", SET, "5"))
+def test_config_resource_named_twice_is_rejected(raw: Raw, existing: str) -> None:
+    request = alter(existing, ("retention.ms", SET, "5"))
     request.resources = request.resources * 2
-    found = said(raw, request)
-    assert {result[:2] for result in found} == {(there, "INVALID_REQUEST")}
+    found = results_of(raw, request)
+    assert {result[:2] for result in found} == {(existing, "INVALID_REQUEST")}
     assert {result[2] for result in found} == {"Each resource must appear at most once."}
 
 
 def replace(name: str, *settings: tuple[str, str | None], kind: int = TOPIC) -> alter_configs.AlterConfigsRequest:
+    """Build a request of the older AlterConfigs API, which replaces all settings of a resource."""
     configs = [alter_configs.AlterableConfig(name=key, value=value) for key, value in settings]
     resource = alter_configs.AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
     return alter_configs.AlterConfigsRequest(resources=[resource])
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_alter_configs_replaces_all_settings(raw: Raw, there: str, version: int) -> None:
+def test_alter_configs_replaces_all_settings(raw: Raw, existing: str, version: int) -> None:
     def settings() -> dict[str, str]:
-        resource = DescribeConfigsResource(resource_type=TOPIC, resource_name=there, configuration_keys=None)
+        resource = DescribeConfigsResource(resource_type=TOPIC, resource_name=existing, configuration_keys=None)
         (result,) = raw.ask(DescribeConfigsRequest(resources=[resource])).results
         return {config.name: config.value for config in result.configs if config.config_source == DYNAMIC_TOPIC_CONFIG}
 
     for new in ({"retention.ms": "5", "segment.ms": "70000"}, {"retention.ms": "6"}, {}):
-        assert told(raw, replace(there, *new.items()), version) == [(there, "NONE")]
+        assert codes(raw, replace(existing, *new.items()), version) == [(existing, "NONE")]
         wait_until(lambda new=new: settings() == new, f"the settings to be {new}")
 
 
-def test_invalid_alter_configs_requests_are_rejected(raw: Raw, there: str) -> None:
+def test_invalid_alter_configs_requests_are_rejected(raw: Raw, existing: str) -> None:
     cases = [
         (replace("no-such"), "UNKNOWN_TOPIC_OR_PARTITION"),
-        (replace(there, ("no.such", "1")), "INVALID_CONFIG"),
-        (replace(there, ("retention.ms", "x")), "INVALID_CONFIG"),
-        (replace(there, ("retention.ms", None)), "INVALID_REQUEST"),
-        (replace(there, ("retention.ms", "5"), ("retention.ms", "6")), "INVALID_REQUEST"),
+        (replace(existing, ("no.such", "1")), "INVALID_CONFIG"),
+        (replace(existing, ("retention.ms", "x")), "INVALID_CONFIG"),
+        (replace(existing, ("retention.ms", None)), "INVALID_REQUEST"),
+        (replace(existing, ("retention.ms", "5"), ("retention.ms", "6")), "INVALID_REQUEST"),
         (replace("1", ("node.id", "5"), kind=BROKER), "INVALID_REQUEST"),
         # It would remove the cluster's min.insync.replicas.
         (replace("", kind=BROKER), "INVALID_CONFIG"),
     ]
-    assert [told(raw, request)[0][1] for request, _ in cases] == [code for _, code in cases]
+    assert [codes(raw, request)[0][1] for request, _ in cases] == [code for _, code in cases]

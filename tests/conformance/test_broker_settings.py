@@ -1,4 +1,8 @@
-"""Every broker setting is described, stored and validated as by Apache Kafka."""
+"""Conformance tests that every broker setting is described, stored and validated as by Apache Kafka.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `Raw` is a minimal client whose `ask(request, version)` sends one request and returns the response.
+"""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -22,10 +26,11 @@ from waiting import wait_until
 from .conftest import Target
 from .raw import Raw
 
-ROWS = [line.split() for line in (Path(__file__).parent / "testdata/broker-settings.txt").read_text().splitlines()[1:]]
-ONE, ALL = "1", ""
-RELOGIN = "sasl.kerberos.min.time.before.relogin"
-STORES = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")
+# The settings that Kafka 4.3.1 describes: name, type, update mode, and "null" if the default is null.
+KAFKA_SETTINGS = [line.split() for line in (Path(__file__).parent / "testdata/broker-settings.txt").read_text().splitlines()[1:]]
+BROKER_1, ALL_BROKERS = "1", ""  # Resource names. The empty name is the default for all brokers.
+RELOGIN = "sasl.kerberos.min.time.before.relogin"  # An arbitrary dynamic setting.
+KEY_STORE_PREFIXES = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")  # These settings can be changed only for a named listener.
 # For settings whose described value cannot be set.
 VALUES = {
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -40,7 +45,7 @@ def describe(raw: Raw, broker: str) -> dict[str, Any]:
 
 
 def stored(raw: Raw, broker: str) -> dict[str, str | None]:
-    """Leaves out min.insync.replicas, which a cluster with eligible leader replicas always has."""
+    """Return the dynamic settings, without min.insync.replicas, which a cluster with eligible leader replicas always has."""
     source = ConfigSource.DYNAMIC_BROKER if broker else ConfigSource.DYNAMIC_DEFAULT_BROKER
     entries = describe(raw, broker).values()
     return {
@@ -49,15 +54,16 @@ def stored(raw: Raw, broker: str) -> dict[str, str | None]:
 
 
 def alter(raw: Raw, broker: str, values: Mapping[str, str | None], operation: int = Operation.SET, **options: bool) -> str:
+    """Apply one operation to these settings, and return the name of the error code."""
     changes = [AlterableConfig(name=name, config_operation=operation, value=value) for name, value in values.items()]
     resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=changes)
     return ErrorCode(raw.ask(IncrementalAlterConfigsRequest(resources=[resource], **options)).responses[0].error_code).name
 
 
 def delete_all(raw: Raw) -> None:
-    for broker in (ONE, ALL):
+    for broker in (BROKER_1, ALL_BROKERS):
         assert alter(raw, broker, stored(raw, broker), Operation.DELETE) == "NONE"
-    wait_until(lambda: stored(raw, ONE) == stored(raw, ALL) == {}, "the settings to be deleted")
+    wait_until(lambda: stored(raw, BROKER_1) == stored(raw, ALL_BROKERS) == {}, "the settings to be deleted")
 
 
 @pytest.fixture
@@ -69,9 +75,9 @@ def raw(target: Target) -> Iterator[Raw]:
 
 
 def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
-    entries = describe(raw, ONE)
+    entries = describe(raw, BROKER_1)
     assert (entries["broker.id"].value, entries["broker.rack"].value) == ("1", None)
-    for name, kind, mode, *null in ROWS:
+    for name, kind, mode, *null in KAFKA_SETTINGS:
         entry = entries[name]
         expected = (TYPE_NUMBERS[kind], mode == "read-only", kind == "password")
         assert (entry.config_type, entry.read_only, entry.is_sensitive) == expected, name
@@ -79,15 +85,15 @@ def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
             assert (entry.value is None) == (entry.synonyms == []) == bool(null), name
 
 
-@pytest.mark.parametrize("broker", [ONE, ALL], ids=["one broker", "all brokers"])
+@pytest.mark.parametrize("broker", [BROKER_1, ALL_BROKERS], ids=["one broker", "all brokers"])
 def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> None:
-    current, values, shown = describe(raw, ONE), {}, {}
-    for base, kind, mode, *_ in ROWS:
-        name = f"listener.name.other.{base}" if base.startswith(STORES) else base
+    current, values, shown = describe(raw, BROKER_1), {}, {}
+    for base, kind, mode, *_ in KAFKA_SETTINGS:
+        name = f"listener.name.other.{base}" if base.startswith(KEY_STORE_PREFIXES) else base
         # The current values change nothing for the other tests that use this broker.
         value = VALUES.get(base, str(10**14) if current[base].value is None else current[base].value)
-        if mode == "read-only" or (mode == "per-broker" and broker == ALL):
-            # Only Kafka refuses an empty cordon for all brokers.
+        if mode == "read-only" or (mode == "per-broker" and broker == ALL_BROKERS):
+            # "*" replaces an empty value, because only Kafka refuses an empty cordoned.log.dirs for all brokers.
             assert alter(raw, broker, {name: value or "*"}) == "INVALID_REQUEST", name
         elif name != "min.insync.replicas":
             values[name], shown[name] = value, None if kind == "password" else value
@@ -102,12 +108,12 @@ def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> 
 @pytest.mark.parametrize(
     ("broker", "name", "value"),
     [
-        (ONE, "listeners", "nonsense"),
-        (ONE, "listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
-        (ONE, "ssl.keystore.password", "without a listener"),
-        (ONE, "listener.name.other.ssl.client.auth", "perhaps"),
-        (ONE, "sasl.login.refresh.buffer.seconds", "32768"),
-        (ALL, "max.connections.per.ip.overrides", "127.0.0.1"),
+        (BROKER_1, "listeners", "nonsense"),
+        (BROKER_1, "listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
+        (BROKER_1, "ssl.keystore.password", "without a listener"),
+        (BROKER_1, "listener.name.other.ssl.client.auth", "perhaps"),
+        (BROKER_1, "sasl.login.refresh.buffer.seconds", "32768"),
+        (ALL_BROKERS, "max.connections.per.ip.overrides", "127.0.0.1"),
     ],
 )
 def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) -> None:
@@ -116,16 +122,16 @@ def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) ->
 
 @pytest.mark.parametrize("name", ["no.such.setting", "listener.name.other.plain.sasl.jaas.config"])
 def test_possibly_secret_setting_is_stored_but_not_shown(raw: Raw, name: str) -> None:
-    assert alter(raw, ONE, {name: "s3cret"}) == "NONE"
-    wait_until(lambda: name in stored(raw, ONE), "the setting to be described")
-    entry = describe(raw, ONE)[name]
+    assert alter(raw, BROKER_1, {name: "s3cret"}) == "NONE"
+    wait_until(lambda: name in stored(raw, BROKER_1), "the setting to be described")
+    entry = describe(raw, BROKER_1)[name]
     assert (entry.value, entry.is_sensitive, [synonym.value for synonym in entry.synonyms]) == (None, True, [None])
 
 
 def test_subtracting_from_an_unset_list_setting_starts_from_its_default(raw: Raw) -> None:
-    assert alter(raw, ONE, {"metric.reporters": "none"}, Operation.SUBTRACT) == "NONE"
+    assert alter(raw, BROKER_1, {"metric.reporters": "none"}, Operation.SUBTRACT) == "NONE"
     expected = {"metric.reporters": "org.apache.kafka.common.metrics.JmxReporter"}
-    wait_until(lambda: stored(raw, ONE) == expected, "the setting to be described")
+    wait_until(lambda: stored(raw, BROKER_1) == expected, "the setting to be described")
 
 
 @pytest.mark.filterwarnings("ignore:alter_configs has been deprecated")
@@ -137,7 +143,7 @@ def test_one_request_alters_a_topic_and_a_broker_and_reports_a_missing_topic(
     resources = []
     for kind, name, values in (
         ("topic", make_topic(), {"compression.type": "gzip", "flush.ms": "12345678"}),
-        ("broker", ONE, {RELOGIN: "58000"}),
+        ("broker", BROKER_1, {RELOGIN: "58000"}),
         ("topic", target.fresh("missing"), {"compression.type": "lz4"}),
     ):
         changes = [ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET) for key, value in values.items()]
@@ -148,4 +154,4 @@ def test_one_request_alters_a_topic_and_a_broker_and_reports_a_missing_topic(
         futures = send(resources)
         errors = [futures[resource].exception(30) for resource in resources]
         assert [error and error.args[0].code() for error in errors] == expected
-    wait_until(lambda: stored(raw, ONE) == {RELOGIN: "58000"}, "the setting to be described")
+    wait_until(lambda: stored(raw, BROKER_1) == {RELOGIN: "58000"}, "the setting to be described")

@@ -1,6 +1,11 @@
 """Compares tinykraft's command line tools with Kafka's: each command runs through both, against both brokers.
 
 Output is compared line by line, ignoring repeated blanks and empty lines. Records that one tool writes are read with the other.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+`kafka_jars` provides Apache Kafka and its tools. From `test_confluent_kafka`: `send` produces records with one key, `Member` is a
+group consumer that `poll_until` polls, and `eventually` waits for a condition.
 """
 
 import io
@@ -43,6 +48,7 @@ def ours(name: str, target: Target, *arguments: str, stdin: str = "") -> Done:
 
 
 def theirs(name: str, target: Target, *arguments: str, stdin: str = "") -> Done:
+    """Run Apache Kafka's tool of this name."""
     return tool(name, "--bootstrap-server", target.bootstrap_servers, *arguments, stdin=stdin)
 
 
@@ -51,6 +57,7 @@ def lines(text: str) -> list[str]:
 
 
 def output(done: Done) -> list[str]:
+    """Assert that the tool succeeded, and return its normalized lines."""
     assert done.returncode == 0, done.stdout + done.stderr
     return lines(done.stdout)
 
@@ -100,7 +107,7 @@ def test_topics_tool_creates_a_topic_with_a_replica_assignment(target: Target) -
 def test_get_offsets_tool_matches_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(3)
     send(target, topic, [b"x"] * 20)
-    for time in ("-1", "-2", "latest", "earliest", "0", "4102444800000"):
+    for time in ("-1", "-2", "latest", "earliest", "0", "4102444800000"):  # The last is in the year 2100.
         both("get-offsets", target, "--topic", topic, "--time", time)
     assert len(both("get-offsets", target, "--topic", topic, "--partitions", "0,2")) == 2
     assert len(both("get-offsets", target, "--topic-partitions", f"{topic}:1-")) == 2
@@ -189,7 +196,7 @@ def test_our_console_consumer_and_kafkas_continue_from_each_others_commits(targe
     assert output(theirs("console-consumer", target, *consume)) == ["4", "5", "6", "7"]
     assert output(ours("console-consumer", target, *consume)) == ["8", "9", "10", "11"]
     (row,) = [line.split() for line in both("consumer-groups", target, "--describe", "--group", group) if topic in line]
-    assert row[3:6] == ["12", "12", "0"]
+    assert row[3:6] == ["12", "12", "0"]  # Committed offset, log end offset and lag.
 
 
 def test_consumer_groups_tool_describes_an_active_group_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
@@ -232,14 +239,21 @@ def test_console_consumers_and_group_tools_support_the_consumer_protocol(target:
 
 
 def test_group_tools_describe_a_group_with_members_of_both_protocols(target: Target, group: Group) -> None:
+    """`group` makes scripted members with the client id "raw".
+
+    The classic member has all four partitions when a member with the consumer protocol (KIP-848) joins, so the group stays in the
+    middle of a rebalance.
+    """
     classic, modern = group.classic(), group.modern("one")
     classic.lead()
     assert classic.commit(group.topic, 0) == "NONE"
     modern.join(server_assignor="range")
     describe = ("--describe", "--group", group.id)
     assert len(both("consumer-groups", target, *describe, "--verbose")) == 5
+    # Assignor, state, group epoch, target assignment epoch, and number of members.
     assert both("consumer-groups", target, *describe, "--state", "--verbose")[1].endswith("range Reconciling 2 2 2")
     members = both("consumer-groups", target, *describe, "--members", "--verbose")
+    # The columns: number of partitions, current epoch and assignment, target epoch and assignment, and "upgraded".
     assert sorted(line.split(" raw ")[1] for line in members[1:]) == [
         f"0 2 - 2 {group.topic}:0,1 true",
         f"4 1 {group.topic}:0,1,2,3 2 {group.topic}:2,3 false",
@@ -304,5 +318,5 @@ def test_migrate_check_back_lists_the_features_that_block_a_migration(target: Ta
     """tinykraft has no such feature. A freshly formatted Apache Kafka has `streams.version`."""
     output(ours("migrate", target, "check"))
     back = ours("migrate", target, "check", "--back")
-    mending = re.findall(r"--feature (\S+)=0", back.stdout)
-    assert (back.returncode, mending) == ((0, []) if target.name == "ours" else (1, ["streams.version"]))
+    to_disable = re.findall(r"--feature (\S+)=0", back.stdout)
+    assert (back.returncode, to_disable) == ((0, []) if target.name == "ours" else (1, ["streams.version"]))

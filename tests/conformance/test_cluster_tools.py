@@ -1,6 +1,11 @@
 """Runs Kafka's command line tools against clusters of three tinykraft or Apache Kafka brokers, and compares our tools' output.
 
 The tests also kill, unregister and restart a broker, and open tinykraft's metadata snapshot with Kafka's metadata shell.
+
+"Ours" is tinykraft, the project's Kafka-compatible broker. `ours(tool, target, ...)` runs one of tinykraft's tools, `theirs` runs
+Kafka's tool of that name, and `output` asserts success and returns the lines. `both` runs the two, asserts equal output, and
+returns it. `eventually` waits for a condition. `kafka_jars` provides Apache Kafka and its tools. `soak_after(n, cases)` leaves
+all but the first n cases to the slow soak tier.
 """
 
 import json
@@ -74,6 +79,7 @@ class Three(Target):
         return re.findall(r"Leader: (\S+)", " ".join(output(ours("topics", self, "--describe", "--topic", TOPIC))))
 
     def whole(self) -> bool:
+        """Whether no partition is under-replicated."""
         return output(ours("topics", self, "--describe", "--under-replicated-partitions")) == []
 
 
@@ -140,6 +146,7 @@ def test_quorum_is_described_through_brokers_and_through_controllers(three: Thre
         ]
 
 
+# The values that advance: three fields of --status, and the offset, lag and two timestamps in a row of --replication.
 QUORUM_MASK = re.compile(r"(HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs): -?\d+|\b\d+ -?\d+ (\d{13} \d{13})")
 
 
@@ -203,8 +210,8 @@ def test_configs_tool_changes_broker_settings(three: Three) -> None:
     minimum = "min.insync.replicas=2 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=2}"
     title = "Default configs for brokers in the cluster are:"
     assert output(theirs("configs", three, "--describe", *every)) == [title, minimum]
-    every_one = " ".join(output(theirs("configs", three, "--describe", "--all", *single)))
-    assert "STATIC_BROKER_CONFIG:default.replication.factor=3" in every_one
+    all_settings = " ".join(output(theirs("configs", three, "--describe", "--all", *single)))
+    assert "STATIC_BROKER_CONFIG:default.replication.factor=3" in all_settings
     asked("configs", *three.by_controllers, "--alter", *every, "--add-config", "log.retention.ms=6000")
     output(theirs("configs", three, "--alter", *single, "--add-config", "log.retention.ms=5000"))
     both_set = "DYNAMIC_BROKER_CONFIG:log.retention.ms=5000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.retention.ms=6000"
@@ -224,15 +231,18 @@ def test_killed_broker_is_unregistered_rejoins_and_leads_again(three: Three) -> 
     assert [sorted(re.findall(r"Isr: (\S+)", line)[0].split(",")) for line in partitions] == [["1", "2"]] * 3
     assert three.describe("--at-min-isr-partitions") == partitions
     assert three.describe("--under-min-isr-partitions") == three.describe("--unavailable-partitions") == []
+    # Partition 2 prefers the dead broker 3, so its election fails with both tools.
     preferred = ("--election-type", "preferred", "--topic", TOPIC, "--partition", "2")
     mine, other = ours("leader-election", three, *preferred), theirs("leader-election", three, *preferred)
     assert mine.returncode == other.returncode == 1
     for done in (mine, other):
         assert re.search(rf"Error completing leader election \(PREFERRED\) for partition: {TOPIC}-2: ", done.stdout)
+    # The dead broker is listed as fenced until it is unregistered.
     endpoints = ("cluster", "list-endpoints", "--bootstrap-server", three.bootstrap_servers, "--include-fenced-brokers")
     assert [line.split()[-2] for line in asked(*endpoints)[1:]] == ["unfenced", "unfenced", "fenced"]
     asked("cluster", "unregister", "--bootstrap-server", three.bootstrap_servers, "--id", "3")
     eventually(lambda: len(asked(*endpoints)) == 3)
+    # After its restart it catches up, but leads only after a preferred election.
     three.members.start(3)
     wait_until(three.whole, "broker 3 to be in sync")  # a JVM starts slowly
     assert three.leaders()[2] != "3"

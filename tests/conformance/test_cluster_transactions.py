@@ -1,4 +1,11 @@
-"""Checks that the `tinykraft_cluster` monitoring library reports transactions alike for tinykraft and Apache Kafka."""
+"""Checks that the `tinykraft_cluster` monitoring library reports transactions alike for tinykraft and Apache Kafka.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+`Transacting` is a transactional producer whose `write` begins a transaction if none is open. `Watch.snapshot()` returns the
+cluster's state as a `Cluster`; its `transactions_complete` says that all coordinators have answered. A marker is the control
+record that ends a transaction, and takes an offset.
+"""
 
 import asyncio
 import time
@@ -19,6 +26,7 @@ from .conftest import Target
 
 
 async def until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
+    """Take snapshots until one satisfies `holds`, and return that one."""
     async with asyncio.timeout(TIMEOUT_SECONDS):
         while not holds(found := await watch.snapshot()):
             await asyncio.sleep(0.02)
@@ -26,6 +34,7 @@ async def until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
 
 
 def excerpt(target: Target, topic: str, offset: int | None = None, count: int = 25, *, with_transactions: bool = True) -> Excerpt:
+    """Read the last `count` records before `offset` in partition 0, or before its end."""
     return asyncio.run(
         ask_once(
             address_of(target.bootstrap_servers),
@@ -35,7 +44,8 @@ def excerpt(target: Target, topic: str, offset: int | None = None, count: int = 
     )
 
 
-def told(found: Excerpt) -> list[str]:
+def outcomes_of(found: Excerpt) -> list[str]:
+    """Return "commit" or "abort" for each marker, and for each record its transaction's outcome, or "plain" if it has none."""
     return [
         ("commit" if record.committed else "abort") if isinstance(record, Marker) else found.outcomes.get(record.offset, "plain")
         for record in found.records
@@ -74,6 +84,7 @@ def test_each_record_has_the_outcome_of_its_transaction(
     target: Target, make_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topic, first, second = make_topic(), Transacting(target.bootstrap_servers), Transacting(target.bootstrap_servers)
+    # Each value is the offset that its record gets. Markers take the offsets in between.
     first.write(topic, b"0")
     second.write(topic, b"1").commit()
     first.abort().write(topic, b"4").commit().write(topic, b"6")
@@ -84,13 +95,16 @@ def test_each_record_has_the_outcome_of_its_transaction(
 
     found = excerpt(target, topic)
     stable = ["aborted", "committed", "commit", "abort", "committed", "commit"]
-    assert told(found) == [*stable, "open", "aborted", "abort", "committed", "commit", "open", "plain"]
+    assert outcomes_of(found) == [*stable, "open", "aborted", "abort", "committed", "commit", "open", "plain"]
     assert (found.last_stable, found.log_end) == (6, 13)
     assert found.producers[0] == found.producers[6] != found.producers[1]
     # Also when the marker is not in the excerpt.
-    assert [told(excerpt(target, topic, offset + 1, 1)) for offset in range(13)] == [[outcome] for outcome in told(found)]
+    assert [outcomes_of(excerpt(target, topic, offset + 1, 1)) for offset in range(13)] == [
+        [outcome] for outcome in outcomes_of(found)
+    ]
     assert [record.offset for record in excerpt(target, topic, with_transactions=False).records] == [0, 1, 4, 6, 7, 9, 11, 12]
 
+    # When the library may not read as far as a marker, it knows only what the broker reports with the record itself.
     monkeypatch.setattr(records, "FETCH_BYTES", 1)
     monkeypatch.setattr(records, "READ_BYTES_MAX", 1)
     far_from_markers = [excerpt(target, topic, offset + 1, 1).outcomes[offset] for offset in (0, 6, 7)]
@@ -124,6 +138,7 @@ def test_markers_and_aborted_records_are_no_lag(target: Target, make_topic: Call
             writer.abort()
             assert (await becomes(watch, 5, 0)).seconds_behind == 0.0
             writer.write(topic, b"d").commit()
+            # Two markers and two aborted records precede the first unread record.
             assert (await becomes(watch, 7, 2)).skipped == 4
 
     asyncio.run(scenario())

@@ -1,4 +1,11 @@
-"""Checks that the `tinykraft_cluster` monitoring library reports the values that Kafka's tools print, against both brokers."""
+"""Checks that the `tinykraft_cluster` monitoring library reports the values that Kafka's tools print, against both brokers.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+`theirs(tool, target, ...)` runs one of Kafka's tools, and `output` returns its lines. `send` produces records, `Member` is a
+group consumer that `poll_until` polls, and `eventually` waits for a condition. A `Position` is a group's progress in one
+partition.
+"""
 
 import asyncio
 import re
@@ -15,7 +22,7 @@ from .test_confluent_kafka import TIMEOUT_SECONDS, Member, eventually, poll_unti
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 
 
-def looked(target: Target) -> Cluster:
+def snapshot_of(target: Target) -> Cluster:
     return asyncio.run(take_snapshot(target.bootstrap_servers, TIMEOUT_SECONDS))
 
 
@@ -44,7 +51,7 @@ def position_line(position: Position, client_id: str) -> str:
 
 def test_partitions_and_quorum_match_kafkas_tools(target: Target, make_topic: Callable[..., str]) -> None:
     topic = make_topic(3)
-    found = looked(target)
+    found = snapshot_of(target)
     described = [line for line in output(theirs("topics", target, "--describe", "--topic", topic)) if "Partition: " in line]
     assert [partition_line(state) for state in found.partitions.values() if state.topic == topic] == described
     (status,) = [
@@ -63,8 +70,8 @@ def test_group_positions_and_lag_match_kafkas_tool(target: Target, make_topic: C
     poll_until([member], lambda: len(member.assignment()) == 2 and len(member.values) == 5)
     member.consumer.commit(asynchronous=False)
     send(target, topic, [b"y"] * 3)
-    eventually(lambda: looked(target).groups[group].state == "Stable")
-    found = looked(target).groups[group]
+    eventually(lambda: snapshot_of(target).groups[group].state == "Stable")
+    found = snapshot_of(target).groups[group]
     described = [line for line in output(theirs("consumer-groups", target, "--describe", "--group", group)) if topic in line]
     assert sorted(position_line(position, "reader") for position in found.positions) == sorted(described)
     (behind,) = [position for position in found.positions if position.lag]
@@ -72,5 +79,5 @@ def test_group_positions_and_lag_match_kafkas_tool(target: Target, make_topic: C
     assert behind.seconds_behind is not None
     assert 0 <= behind.seconds_behind < TIMEOUT_SECONDS
     member.consumer.close()
-    eventually(lambda: looked(target).groups[group].state == "Empty")
-    assert looked(target).groups[group].members == ()
+    eventually(lambda: snapshot_of(target).groups[group].state == "Empty")
+    assert snapshot_of(target).groups[group].members == ()

@@ -1,6 +1,10 @@
 """Conformance test of log compaction on tinykraft and Apache Kafka: what clients read, and whether the files pass dump-log.
 
 librdkafka's own test 0077_compaction passes against our broker as well.
+
+"Ours" is tinykraft, the project's Kafka-compatible broker. Each compression codec gets a topic of its name. `dump_log_problems`
+validates a data directory with Kafka's dump-log tool. `soak_after(n, cases)` leaves all but the first n cases to the slow soak
+tier.
 """
 
 import random
@@ -32,12 +36,12 @@ JAVA = Path(__file__).with_name("java") / "Scenarios.java"
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 KEYS = 50
 ROUNDS = 20
-Found = list[tuple[int, bytes, bytes | None]]
+Found = list[tuple[int, bytes, bytes | None]]  # Offset, key and value.
 
 
 @contextmanager
 def running(name: str, home: Path) -> Iterator[tuple[str, Path]]:
-    """Address and data directory of a broker."""
+    """Start the named broker, and yield its address and data directory."""
     if name == "ours":
         with BrokerProcess(overrides=OVERRIDES, directory=home) as broker:
             yield broker.bootstrap_servers, broker.data
@@ -78,7 +82,11 @@ def read(address: str, topic: str) -> Found:
 
 
 def read_by_java(address: str, topic: str) -> list[str]:
-    """What the Java client finds: offsets, whether it continues behind a hole, and the offsets in two lives of a group."""
+    """Run the Java client, and return its output lines.
+
+    They give the offsets that it reads, whether it continues after a gap that compaction left, and the offsets that a group reads
+    across a restart.
+    """
     done = run_program("Scenarios", "compacted", address, topic, classes=[compiled(JAVA)], timeout_seconds=120)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout.splitlines()
@@ -97,7 +105,7 @@ def test_compaction_keeps_the_newest_value_of_each_key(name: str, tmp_path: Path
             future.result(30)
         for codec in CODECS:
             write(address, codec, range(ROUNDS))
-        expected = {b"%d" % key: value_of(ROUNDS - 1, key) for key in range(1, KEYS, 2)}
+        expected = {b"%d" % key: value_of(ROUNDS - 1, key) for key in range(1, KEYS, 2)}  # The last round deletes the even keys.
         expected |= {b"round %d" % number: b"stays" for number in range(ROUNDS)}
         for codec in CODECS:
             wait_until(lambda codec=codec: len(read(address, codec)) <= ROUNDS * KEYS / 2, f"{codec} to be compacted")

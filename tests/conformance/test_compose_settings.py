@@ -2,6 +2,9 @@
 
 That image turns `KAFKA_LOG_RETENTION_MS` into `log.retention.ms`, as `tinykraft.config.sources` does. Addresses and directories
 are replaced here; tests/compose covers them.
+
+The Compose file normally runs tinykraft, the project's Kafka-compatible broker. `ApacheKafka(3)` starts three local Kafka
+brokers, and `eventually` waits for a condition.
 """
 
 from collections.abc import Iterator
@@ -20,7 +23,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(300)]
 ROOT = Path(__file__).resolve().parents[2]
 BROKERS = ("broker-1", "broker-2", "broker-3")
 # Settings that hold addresses or directories.
-PLACES = {"node.id", "listeners", "advertised.listeners", "controller.quorum.voters", "log.dirs"}
+LOCAL_SETTINGS = {"node.id", "listeners", "advertised.listeners", "controller.quorum.voters", "log.dirs"}
 HEAP = "384m"
 WAIT_SECONDS = 30
 
@@ -33,7 +36,9 @@ def settings_of(broker: str) -> dict[str, str]:
 @pytest.fixture(scope="module")
 def kafka(kafka_jars: str) -> Iterator[ApacheKafka]:
     given = settings_of("broker-1")
-    with ApacheKafka(3, heap=HEAP, overrides={name: value for name, value in given.items() if name not in PLACES}) as cluster:
+    with ApacheKafka(
+        3, heap=HEAP, overrides={name: value for name, value in given.items() if name not in LOCAL_SETTINGS}
+    ) as cluster:
         yield cluster
 
 
@@ -52,9 +57,9 @@ def test_every_setting_is_one_of_kafkas(admin: AdminClient) -> None:
     for broker in BROKERS:
         given = settings_of(broker)
         assert given.keys() <= known.keys()
-        assert given.keys() >= PLACES
-    counted = {name: value for name, value in settings_of("broker-1").items() if name not in PLACES}
-    assert {name: known[name] for name in counted} == counted
+        assert given.keys() >= LOCAL_SETTINGS
+    compared = {name: value for name, value in settings_of("broker-1").items() if name not in LOCAL_SETTINGS}
+    assert {name: known[name] for name in compared} == compared
 
 
 def test_topics_have_three_replicas_two_of_them_in_sync(admin: AdminClient) -> None:

@@ -1,4 +1,10 @@
-"""Unmodified confluent-kafka (librdkafka) against our broker and against Apache Kafka."""
+"""Conformance tests with unmodified confluent-kafka (librdkafka): producing, consuming, groups and the admin client.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+Its keyword arguments are topic settings, with `_` for a dot. Other test modules import `send`, `eventually`, `Member` and
+`poll_until`.
+"""
 
 import time
 from collections.abc import Callable
@@ -34,7 +40,7 @@ MakeTopic = Callable[..., str]
 
 
 def send(target: Target, topic: str, values: list[bytes], **config: object) -> list[Message]:
-    """Produce and wait; the delivered messages in order of their delivery."""
+    """Produce the values with one key, wait, and return the delivered messages in the order of their delivery."""
     producer = Producer({"bootstrap.servers": target.bootstrap_servers, **config})
     delivered: list[Message] = []
     failed: list[KafkaError] = []
@@ -73,6 +79,7 @@ def eventually(holds: Callable[[], bool]) -> None:
 
 
 def describe_error(admin: AdminClient, topic: str) -> int | None:
+    """Return the error code of describing a topic, or None if that succeeds."""
     try:
         admin.describe_topics(TopicCollection([topic]))[topic].result(TIMEOUT_SECONDS)
     except KafkaException as error:
@@ -147,7 +154,7 @@ def test_log_append_time_replaces_the_producers_timestamp(target: Target, make_t
     producer.produce(topic, b"x", timestamp=1000)
     producer.flush(TIMEOUT_SECONDS)
     kind, timestamp = receive(target, topic, 1)[0].timestamp()
-    assert kind == 2
+    assert kind == 2  # TIMESTAMP_LOG_APPEND_TIME
     assert timestamp > 1_600_000_000_000
 
 
@@ -332,7 +339,7 @@ class TestAdmin:
         admin = AdminClient({"bootstrap.servers": target.bootstrap_servers})
         topic, compacted = make_topic(), make_topic(cleanup_policy="compact")
         send(target, topic, [b"x"] * 7)
-        for offset, expected in ((3, 3), (0, 3), (OFFSET_END, 7)):
+        for offset, expected in ((3, 3), (0, 3), (OFFSET_END, 7)):  # Delete before `offset`, and expect this log start offset.
             (deleted,) = admin.delete_records([TopicPartition(topic, 0, offset)]).values()
             assert deleted.result(TIMEOUT_SECONDS).low_watermark == expected
         partition = TopicPartition(topic, 0)

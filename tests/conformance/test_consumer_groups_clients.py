@@ -1,4 +1,9 @@
-"""Consumers of librdkafka and Java with `group.protocol=consumer`, unmodified, against our broker and against Apache Kafka."""
+"""Consumers of librdkafka and Java with `group.protocol=consumer`, unmodified, against our broker and against Apache Kafka.
+
+That setting selects the protocol of KIP-848 (MODERN below), in which the broker assigns the partitions. The `target` fixture runs
+each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against Apache Kafka.
+`target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -19,7 +24,7 @@ MODERN = {"group.protocol": "consumer"}
 EAGER = {"heartbeat.interval.ms": 100, "partition.assignment.strategy": "range"}
 CLASSIC = {"eager": EAGER, "cooperative": EAGER | {"partition.assignment.strategy": "cooperative-sticky"}}
 # Errors from which librdkafka recovers by itself: a JoinGroup that an upgrade interrupted, and a deleted topic.
-PASSING = (
+TRANSIENT_ERRORS = (
     *(KafkaError.REBALANCE_IN_PROGRESS, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.UNKNOWN_TOPIC_ID),
     *(KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC),
 )
@@ -34,9 +39,9 @@ class Readers:
         self.topic, self.group = topic, target.fresh("readers")
         self.admin, self.producer = AdminClient(self.servers), Producer(self.servers)
         self.consumers: dict[str, Consumer] = {}
-        self.owners: dict[tuple[str, int], str] = {}
-        self.revoked: Counter[str] = Counter()
-        self.faults: list[str] = []
+        self.owners: dict[tuple[str, int], str] = {}  # The consumer's name, by (topic, partition).
+        self.revoked: Counter[str] = Counter()  # How many partitions each consumer has given up.
+        self.faults: list[str] = []  # Partitions that had two owners at once.
         # The errors of commits. The next owner reads those records again.
         self.refused: list[str] = []
         self.sent = 0
@@ -80,7 +85,7 @@ class Readers:
             for consumer in self.consumers.values():
                 for message in consumer.consume(100, 0.005):
                     if message.error() is not None:
-                        assert message.error().code() in PASSING, message.error()
+                        assert message.error().code() in TRANSIENT_ERRORS, message.error()
                         continue
                     self.read.append(int(message.value()))
                     self._uncommitted[message.topic(), message.partition()] = message.offset() + 1
@@ -111,7 +116,7 @@ def test_only_partitions_that_move_are_revoked(readers: Readers) -> None:
     for name in "abc":
         readers.start(name, MODERN)
         readers.settle()
-    assert readers.revoked == {"a": 4, "b": 1}
+    assert readers.revoked == {"a": 4, "b": 1}  # Of six partitions, a gave three to b. Then a and b each gave one to c.
     readers.stop("c")
     readers.settle()
     readers.admin.create_partitions([NewPartitions(readers.topic, 8)])[readers.topic].result(TIMEOUT_SECONDS)
@@ -180,11 +185,13 @@ def test_rolling_conversion_to_the_consumer_protocol_and_back_loses_nothing(read
             readers.start(name, settings)
             readers.settle()
             types.append(readers.type())
+    # The group is classic again only when its last MODERN member has left.
     assert types == [ConsumerGroupType.CONSUMER] * 5 + [ConsumerGroupType.CLASSIC]
     assert set(readers.read) == set(range(readers.sent))
     assert len(readers.read) == readers.sent or readers.refused
 
 
+# The lines that each scenario of ConsumerGroups.java must print.
 JAVA = {
     "members": ["together first=3 second=3 revoked=3", "static came back same=true revoked=0", "committed in a transaction=7"],
     "pattern": ["invalid InvalidRegularExpression", "matched topics=2"],

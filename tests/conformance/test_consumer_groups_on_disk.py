@@ -1,4 +1,12 @@
-"""Checks with Kafka's dump-log that both brokers write the same records when a group is upgraded (KIP-848) and downgraded."""
+"""Checks with Kafka's dump-log that both brokers write the same records when a group is upgraded (KIP-848) and downgraded.
+
+The brokers are tinykraft ("ours") and Apache Kafka. An upgrade converts a classic group to the consumer protocol. `mixed(group)`
+does that by adding a "modern" member to a classic one; `confirm` and `beat` send its heartbeats, and epoch -1 leaves. `dumped`
+returns dump-log's output, and `dump_log_problems` validates a data directory.
+
+The record types in __consumer_offsets are: 2 classic group, 3 consumer group (its epoch), 4 partition metadata, 5 member, 6
+target assignment epoch, 7 a member's target assignment, 8 a member's current assignment, 16 resolved regular expression.
+"""
 
 import json
 import re
@@ -21,6 +29,7 @@ from .test_transactions_on_disk import dumped
 
 pytestmark = pytest.mark.usefixtures("kafka_jars")
 SETTINGS = OVERRIDES | {"offsets.topic.num.partitions": "1"}
+# The JSON key and value of a record in dump-log's output. A tombstone has no JSON value.
 RECORD = re.compile(r" key: (\{.*?\})(?: payload: (\{.*\}|<DELETE>))?$", re.M)
 
 
@@ -57,15 +66,19 @@ def test_upgrade_and_downgrade_write_the_expected_records(data: Path) -> None:
     """Records are compared by their type number, which is negated for a tombstone."""
     found = RECORD.findall(dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder"))
     records = [(json.loads(key), json.loads(value)["data"] if value.startswith("{") else None) for key, value in found]
+    # `ready_group` uses a group of its own, named "...-probe", to wait for the topic.
     records = [(int(key["type"]) * (1 if value else -1), value) for key, value in records if "probe" not in str(key)]
     types = [number for number, _ in records]
+    # The upgrade deletes the classic group, and writes it again as a consumer group.
     start = types.index(-2)
     assert types[start : start + 6] == [-2, 5, 3, 7, 6, 8]
     member, epoch, _, _, current = (value for _, value in records[start + 1 : start + 6])
     assert (len(member["subscribedTopicNames"]), member["classicMemberMetadata"]["sessionTimeoutMs"]) == (1, 120_000)
     assert (epoch["epoch"], current["memberEpoch"], current["assignedPartitions"][0]["assignmentEpochs"]) == (1, 1, [1] * 4)
+    # Resolving the pattern raises the group's epoch.
     (matched,) = records[types.index(16)][1]["topics"]
     assert (matched.startswith("more"), types[types.index(16) + 1]) == (True, 3)
+    # The downgrade deletes the records of both members and of the group, and writes a classic group.
     end = types.index(-3)
     assert (sorted(types[end - 9 : end]), types[end + 1]) == ([-16, -8, -8, -7, -7, -6, -5, -5, -4], 2)
     classic = records[end + 1][1]

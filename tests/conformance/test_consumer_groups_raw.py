@@ -1,4 +1,11 @@
-"""Conformance tests of the consumer group protocol (KIP-848) with raw requests, against tinykraft and Apache Kafka."""
+"""Conformance tests of the consumer group protocol (KIP-848) with raw requests, against tinykraft and Apache Kafka.
+
+`group` is a new group with a topic of four partitions (`ALL`); `group.listed()` returns its type and state.
+`group.modern(instance_id)` makes a member with the consumer protocol, whose methods each send one heartbeat: `join` with epoch 0,
+`confirm` with the assigned partitions reported as owned, and `beat` with no such report. The member keeps its latest partitions
+in `assigned` and its epoch in `generation`. A heartbeat with epoch -1 leaves the group, and one with -2 is a static member's
+temporary leave. `error(response)` is the error code's name.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -28,6 +35,7 @@ def pair(group: Group) -> tuple[Modern, Modern]:
     """Two members with two partitions each."""
     first, second = group.modern(), group.modern()
     first.join()
+    # The first member learns that it must give up two partitions, and confirms that. Only then does the second get them.
     second.join()
     first.confirm()
     first.confirm()
@@ -37,6 +45,7 @@ def pair(group: Group) -> tuple[Modern, Modern]:
 
 
 def commit(member: Modern, partition: int, epoch: int) -> str:
+    """Commit an offset of this partition with this member epoch, and return the name of the error code."""
     item = OffsetCommitRequestPartition(partition_index=partition, committed_offset=1)
     topics = [OffsetCommitRequestTopic(name=member.topic, partitions=[item])]
     return member.commit(member.topic, 1, topics=topics, generation_id_or_member_epoch=epoch)
@@ -48,6 +57,7 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(group: Group) ->
     assert (first.generation, first.assigned, group.listed()) == (2, ALL, ("consumer", "Stable"))
     assert first.confirm().assignment is None
     second.join()
+    # The second member gets nothing yet. The first stays in epoch 2 until it reports that it has given up two partitions.
     assert (second.generation, second.assigned, group.listed()) == (3, set(), ("consumer", "Reconciling"))
     first.confirm()
     assert (first.generation, len(first.assigned)) == (2, 2)
@@ -63,6 +73,7 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(group: Group) ->
     assert group.listed() == ("consumer", "Empty")
 
 
+# Fields that make a joining heartbeat invalid, and the expected error.
 INVALID: list[tuple[dict[str, Any], str]] = [
     ({"group_id": ""}, "INVALID_REQUEST"),
     ({"group_id": " "}, "INVALID_REQUEST"),
@@ -105,6 +116,7 @@ def test_wrong_member_epoch_is_fenced_unless_a_response_was_lost(group: Group) -
     assert error(first.confirm(member_epoch=epoch - 2)) == "FENCED_MEMBER_EPOCH"
     assert error(first.beat(member_epoch=epoch - 1)) == "FENCED_MEMBER_EPOCH"
     assert error(first.beat(member_epoch=epoch - 1, topic_partitions=everything)) == "FENCED_MEMBER_EPOCH"
+    # The previous epoch is accepted if the member owns no more than it should: it may have missed a response.
     assert first.confirm(member_epoch=epoch - 1).member_epoch == epoch
     assert error(first.confirm(member_id="nobody")) == "UNKNOWN_MEMBER_ID"
     assert error(first.beat(member_id="nobody", member_epoch=-1)) == "UNKNOWN_MEMBER_ID"
@@ -189,6 +201,7 @@ def test_group_and_offsets_cannot_be_deleted_while_it_has_members(group: Group) 
 def test_a_pattern_matches_whole_names_and_adds_to_the_named_topics(group: Group, make_topic: MakeTopic) -> None:
     matched = make_topic()
     member = group.modern()
+    # "topic" is only a prefix of topic names. The last alternative would stall a backtracking matcher.
     member.join(subscribed_topic_regex=f"{matched}|topic|(x+x+)+y")
     wait_until(lambda: member.confirm() and len(member.by_topic) == 2, "the pattern to be resolved")
     (described,) = group.describe().members

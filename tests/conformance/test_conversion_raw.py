@@ -1,4 +1,15 @@
-"""Conformance tests, with raw requests, of converting a running group between the classic and the consumer protocol (KIP-848)."""
+"""Conformance tests, with raw requests, of converting a running group between the classic and the consumer protocol (KIP-848).
+
+Each test runs against tinykraft and Apache Kafka. An upgrade converts a group to the consumer protocol, and a downgrade back.
+`group` is a new group with a topic of four partitions (`ALL`); `group.listed()` returns its type and state.
+`group.modern(instance_id)` makes a member with the consumer protocol, whose methods each send one heartbeat: `join` with epoch 0,
+`confirm` with the assigned partitions reported as owned, and `beat` with no such report. The member keeps its latest partitions
+in `assigned` and its epoch in `generation`. A heartbeat with epoch -1 leaves the group, and one with -2 is a static member's
+temporary leave. `error(response)` is the error code's name.
+
+`group.classic(instance_id)` makes a member with the classic protocol. Its `lead` joins alone and takes all partitions,
+`rejoin(owned)` joins, syncs and returns its partitions, and `heartbeat`, `commit` and `leave` return the error code's name.
+"""
 
 import pytest
 from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest
@@ -29,6 +40,7 @@ def test_a_new_member_upgrades_the_group_and_waits_for_the_classic_one(group: Gr
     assert classic.commit(group.topic, 5) == "NONE"
     assert (modern.join().member_epoch, modern.assigned, group.listed()) == (2, set(), ("consumer", "Reconciling"))
     members = {member.member_id: (member.member_type, member.member_epoch) for member in group.describe().members}
+    # Member type 0 is classic, and 1 is the consumer protocol.
     assert members == {classic.member_id: (0, 1), modern.member_id: (1, 2)}
     assert (classic.heartbeat(), error(classic.sync())) == (REBALANCE, REBALANCE)
     assert classic.commit(group.topic, 6, version=8) == "NONE"
@@ -104,8 +116,8 @@ def test_a_static_member_changes_its_protocol_both_ways_without_a_rebalance(grou
 def test_members_that_wait_in_a_join_are_told_to_join_again(group: Group) -> None:
     first, second, modern = group.classic(), group.classic(), group.modern()
     first.lead()
-    second.ask_to_join()
-    rebalances(first)
+    second.ask_to_join()  # Sends JoinGroup without waiting. `joined` reads the response.
+    rebalances(first)  # Waits until the rebalance has begun.
     modern.join()
     assert error(second.joined()) == REBALANCE
     assert (modern.assigned, second.rejoin(), len(first.rejoin())) == (set(), set(), 2)
@@ -113,6 +125,7 @@ def test_members_that_wait_in_a_join_are_told_to_join_again(group: Group) -> Non
 
 @pytest.mark.parametrize(
     ("protocol_type", "assignment"),
+    # The last assignment is version 0 with no partitions and one byte of user data, as a custom assignor would write.
     [("connect", b""), ("consumer", b"\0"), ("consumer", b"\0\0" + b"\0\0\0\0" + b"\0\0\0\1x")],
     ids=["no consumers", "malformed", "user data"],
 )

@@ -1,4 +1,12 @@
-"""Tests of the data directory validator in dump_log.py: it reports planted damage, and passes both brokers' files."""
+"""Tests of the data directory validator in dump_log.py: it reports planted damage, and passes both brokers' files.
+
+`dump_log_problems(directory)` runs Kafka's DumpLogSegments tool and further checks, and returns the problems as strings. The
+brokers are tinykraft ("ours") and Apache Kafka. `kafka_jars` provides Apache Kafka and its tools.
+
+The file formats that the damage relies on: a batch has a 61-byte header, whose bytes 8 to 11 give the length of what follows
+them. An .index entry is (offset, position) in 8 bytes, and a .timeindex entry (timestamp, offset) in 12. leader-epoch-checkpoint
+has a version line, a count line, and one "epoch start-offset" line for each entry.
+"""
 
 import shutil
 import struct
@@ -22,7 +30,7 @@ Damage = Callable[[Path], None]
 
 
 def fill(bootstrap_servers: str) -> None:
-    """A topic with several segments of idempotent batches, one topic per codec, and a group with offsets."""
+    """Write a topic with several segments of idempotent batches, one topic per codec, and a group with offsets."""
     from confluent_kafka import Consumer, Producer
     from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -50,7 +58,7 @@ def fill(bootstrap_servers: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def written(kafka_jars: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def kafkas(kafka_jars: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A directory that Apache Kafka wrote and closed."""
     with ApacheKafka(overrides=OVERRIDES) as kafka:
         fill(kafka.bootstrap_servers)
@@ -74,9 +82,9 @@ def expected_counts() -> dict[tuple[str, int], int]:
     return {("alpha", 0): RECORDS, **{(f"codec-{codec}", 0): 1 for codec in CODECS}}
 
 
-def test_directory_written_by_apache_kafka_has_no_problems(written: Path) -> None:
-    assert len(list((written / PARTITION).glob("*.log"))) > 2
-    assert dump_log_problems(written) == []
+def test_directory_written_by_apache_kafka_has_no_problems(kafkas: Path) -> None:
+    assert len(list((kafkas / PARTITION).glob("*.log"))) > 2
+    assert dump_log_problems(kafkas) == []
 
 
 def test_directory_written_by_our_broker_has_no_problems(ours: Path) -> None:
@@ -93,7 +101,7 @@ def test_directory_of_our_killed_broker_has_no_problems(kafka_jars: str, tmp_pat
     assert expected_counts().items() <= record_counts(broker.data).items()
 
 
-@pytest.mark.parametrize("maker", ["written", "ours"])
+@pytest.mark.parametrize("maker", ["kafkas", "ours"])
 def test_records_are_counted(maker: str, request: pytest.FixtureRequest) -> None:
     counts = record_counts(request.getfixturevalue(maker))
     assert expected_counts().items() <= counts.items()
@@ -101,7 +109,8 @@ def test_records_are_counted(maker: str, request: pytest.FixtureRequest) -> None
     assert counts["__cluster_metadata", 0] > 0
 
 
-def first(directory: Path, pattern: str, number: int = 0) -> Path:
+def partition_file(directory: Path, pattern: str, number: int = 0) -> Path:
+    """Return the first file of PARTITION that matches the pattern, or the one at index `number`."""
     return sorted((directory / PARTITION).glob(pattern))[number]
 
 
@@ -116,45 +125,47 @@ def patch(path: Path, position: int, data: bytes) -> None:
 
 
 def flip_record_byte(directory: Path) -> None:
-    log = first(directory, "*.log")
+    log = partition_file(directory, "*.log")
     patch(log, 500, bytes([log.read_bytes()[500] ^ 0x20]))
 
 
 def flip_byte_of_the_last_batch(directory: Path) -> None:
-    log = first(directory, "*.log", -1)
+    log = partition_file(directory, "*.log", -1)
     patch(log, -1, bytes([log.read_bytes()[-1] ^ 1]))
 
 
 def cut_the_tail(directory: Path) -> None:
-    log = first(directory, "*.log", -1)
+    log = partition_file(directory, "*.log", -1)
     log.write_bytes(log.read_bytes()[:-7])
 
 
 def append_zeros(directory: Path) -> None:
-    log = first(directory, "*.log", -1)
+    log = partition_file(directory, "*.log", -1)
     log.write_bytes(log.read_bytes() + bytes(100))
 
 
 def lose_a_batch(directory: Path) -> None:
-    log = first(directory, "*.log")
+    """Remove the second batch, and empty the indexes so that only the gap in the offsets is wrong."""
+    log = partition_file(directory, "*.log")
     data = log.read_bytes()
     size = 12 + int.from_bytes(data[8:12], "big")
     second = size + 12 + int.from_bytes(data[size + 8 : size + 12], "big")
     log.write_bytes(data[:size] + data[second:])
     for name in ("*.index", "*.timeindex"):
-        first(directory, name).write_bytes(b"")
+        partition_file(directory, name).write_bytes(b"")
 
 
 def double_a_segment(directory: Path) -> None:
+    """Copy the first segment to base offset 10, so that the two overlap."""
     for path in sorted((directory / PARTITION).glob("00000000000000000000.*")):
         shutil.copy(path, path.with_name(path.name.replace("0000.", "0010.", 1)))
 
 
 def lie_about_the_count(directory: Path) -> None:
-    """Make a batch declare one record more than it has, with a valid checksum."""
+    """Make a batch declare one record fewer than it has, with a valid checksum."""
     from tinykraft_wire.record.batch import checksum, pack_header, read_header
 
-    log = first(directory, "*.log", -1)
+    log = partition_file(directory, "*.log", -1)
     data = log.read_bytes()
     header = read_header(data)
     lying = header._replace(records_count=header.records_count - 1)
@@ -163,58 +174,59 @@ def lie_about_the_count(directory: Path) -> None:
 
 
 def break_index_offset(directory: Path) -> None:
-    index = first(directory, "*.index")
+    index = partition_file(directory, "*.index")
     offset, position = struct.unpack(">ii", index.read_bytes()[8:16])
     patch(index, 8, struct.pack(">ii", offset + 1, position))
 
 
 def break_index_position(directory: Path) -> None:
-    index = first(directory, "*.index")
+    index = partition_file(directory, "*.index")
     offset, position = struct.unpack(">ii", index.read_bytes()[8:16])
     patch(index, 8, struct.pack(">ii", offset, position + 1))
 
 
 def point_the_index_beyond_the_log(directory: Path) -> None:
-    index = first(directory, "*.index")
+    index = partition_file(directory, "*.index")
     offset, _ = struct.unpack(">ii", index.read_bytes()[-8:])
     patch(index, -8, struct.pack(">ii", offset, 2**30))
 
 
 def empty_an_index_entry(directory: Path) -> None:
     """Zero an index entry, at which Kafka's tool stops silently."""
-    patch(first(directory, "*.index"), 8, bytes(8))
+    patch(partition_file(directory, "*.index"), 8, bytes(8))
 
 
 def cut_the_index(directory: Path) -> None:
-    index = first(directory, "*.index")
+    index = partition_file(directory, "*.index")
     index.write_bytes(index.read_bytes()[:-3])
 
 
 def turn_time_back(directory: Path) -> None:
-    index = first(directory, "*.timeindex")
+    """Swap the second and the third entry of the time index."""
+    index = partition_file(directory, "*.timeindex")
     data = index.read_bytes()
     index.write_bytes(data[:12] + data[24:36] + data[12:24] + data[36:])
 
 
 def break_a_time(directory: Path) -> None:
-    index = first(directory, "*.timeindex")
+    index = partition_file(directory, "*.timeindex")
     timestamp, offset = struct.unpack(">qi", index.read_bytes()[:12])
     patch(index, 0, struct.pack(">qi", timestamp - 1, offset))
 
 
 def break_an_offset_of_the_time_index(directory: Path) -> None:
-    index = first(directory, "*.timeindex")
+    index = partition_file(directory, "*.timeindex")
     timestamp, offset = struct.unpack(">qi", index.read_bytes()[:12])
     patch(index, 0, struct.pack(">qi", timestamp, offset - 1))
 
 
 def break_the_producer_snapshot(directory: Path) -> None:
-    snapshot = first(directory, "*.snapshot", -1)
+    snapshot = partition_file(directory, "*.snapshot", -1)
     patch(snapshot, -1, bytes([snapshot.read_bytes()[-1] ^ 1]))
 
 
 def cut_the_producer_snapshot(directory: Path) -> None:
-    snapshot = first(directory, "*.snapshot", -1)
+    snapshot = partition_file(directory, "*.snapshot", -1)
     snapshot.write_bytes(snapshot.read_bytes()[:-1])
 
 
@@ -242,7 +254,7 @@ def break_a_metadata_record(directory: Path) -> None:
     data = bytearray(log.read_bytes())
     position = 0
     for header, batch in iter_batches(bytes(data)):
-        name = bytes(batch).find(b"\x01\x02\x00\x06alpha")
+        name = bytes(batch).find(b"\x01\x02\x00\x06alpha")  # Frame version 1, type 2 (TopicRecord), version 0, and the name.
         if name >= 0:
             changed = bytearray(batch)
             changed[name + 1] = 99
@@ -256,6 +268,7 @@ def break_a_metadata_record(directory: Path) -> None:
     log.write_bytes(data)
 
 
+# Each damage, and a part of the problem that must be reported. "napshot" matches with a capital or a small S.
 DAMAGES: list[tuple[Damage, str]] = [
     (flip_record_byte, "isvalid: false"),
     (flip_byte_of_the_last_batch, "isvalid: false"),
@@ -283,20 +296,20 @@ DAMAGES: list[tuple[Damage, str]] = [
 
 
 @pytest.mark.parametrize(("damage", "expected"), DAMAGES, ids=lambda value: getattr(value, "__name__", ""))
-def test_planted_damage_is_found(written: Path, tmp_path: Path, damage: Damage, expected: str) -> None:
+def test_planted_damage_is_found(kafkas: Path, tmp_path: Path, damage: Damage, expected: str) -> None:
     copy = tmp_path / "data"
     for name in (PARTITION, "__cluster_metadata-0"):
-        shutil.copytree(written / name, copy / name)
+        shutil.copytree(kafkas / name, copy / name)
     damage(copy)
     problems = dump_log_problems(copy)
     assert any(expected in problem for problem in problems), problems
 
 
-def test_damage_in_one_file_hides_nothing_in_others(written: Path, tmp_path: Path) -> None:
+def test_damage_in_one_file_hides_nothing_in_others(kafkas: Path, tmp_path: Path) -> None:
     """The remaining files are still checked after one has crashed the tool."""
     copy = tmp_path / "data"
     for name in (PARTITION, "__cluster_metadata-0"):
-        shutil.copytree(written / name, copy / name)
+        shutil.copytree(kafkas / name, copy / name)
     point_the_index_beyond_the_log(copy)
     flip_byte_of_the_last_batch(copy)
     break_index_offset(copy)

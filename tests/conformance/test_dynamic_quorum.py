@@ -1,4 +1,9 @@
-"""One controller replaces another (KIP-853), with Apache Kafka's tool and with ours, in a quorum of either broker or of both."""
+"""Tests that one KRaft controller can replace another (KIP-853), with Apache Kafka's metadata-quorum tool and with ours.
+
+"Ours" is tinykraft, the project's Kafka-compatible broker. The two nodes are tinykraft, or one of each kind. `main` is
+tinykraft's command line, and `tool` runs one of Kafka's tools. `Raw` is a minimal client whose `ask(request, version)` sends one
+request and returns the response. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+"""
 
 import contextlib
 import re
@@ -29,7 +34,10 @@ OTHER_DIRECTORY = UUID(int=500)
 
 
 class Node:
-    """A combined node of either kind, which `tinykraft format` has formatted. Without a quorum to `join` it is standalone."""
+    """A broker and controller in one process, which `tinykraft format` has formatted.
+
+    `kind` is "ours" or "apache_kafka". `join` is the address of an existing controller; without it the node is the only voter.
+    """
 
     def __init__(self, kind: str, node_id: int, directory: Path, join: str = "") -> None:
         port, self.controller_port = free_ports(2)
@@ -50,6 +58,7 @@ class Node:
         self.process = ours if kind == "ours" else KafkaNode(directory, heap="256m")
         self.file = str(directory / "server.properties")
         Path(self.file).write_text("".join(f"{name}={value}\n" for name, value in ours.settings.items()))
+        # -N is --no-initial-controllers, and -s is --standalone.
         assert main(["format", "-t", CLUSTER_ID, "-c", self.file, "--release-version", "4.3", "-N" if join else "-s"]) == 0
         self.directory_id = MetaProperties.parse((ours.data / MetaProperties.FILE).read_bytes(), "").directory_id
 
@@ -110,10 +119,12 @@ def test_a_new_controller_replaces_the_first(tmp_path: Path, capsys: pytest.Capt
     with first.running():
         check_refusals(first)
         with second.running():
+            # Both tools add and remove node 2, and must print the same.
             assert (ours(*addition) + ours(*removal(2, second))).split() == (
                 theirs(*addition) + theirs(*removal(2, second))
             ).split()
             ours(*addition)
+            # With node 2 added again, remove node 1. Node 2 must lead, also after a restart without node 1.
             ours(*removal(1, first))
             wait_until(lambda: re.search(r"LeaderId: +2", ours("describe", "--status")), "node 2 leads", WAIT_S)
     with second.running():

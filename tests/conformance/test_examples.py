@@ -1,6 +1,10 @@
 """The examples in broker/examples, each run from a copy with the tool that its users have; and franz-go's version guess.
 
 Go and Node.js are in the soak tier: Debian 12's are too old for their clients, and compiling franz-go takes most of a minute.
+
+The examples show how to use tinykraft, the project's Kafka-compatible broker, in Java, Go and Node.js tests. franz-go is a Kafka
+client for Go. The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and
+once against Apache Kafka.
 """
 
 import os
@@ -36,7 +40,7 @@ def run(directory: Path, *command: str) -> str:
 
 
 def require(tool: str, version_argument: str, oldest: tuple[int, int]) -> None:
-    """Reports the test as not run if the tool is missing or too old."""
+    """Skip the test if the tool is missing, or older than the (major, minor) version `oldest`."""
     version = shutil.which(tool) and re.search(r"(\d+)(?:\.(\d+))?", run(EXAMPLES, tool, version_argument))
     if not version or tuple(map(int, version.groups("0"))) < oldest:
         pytest.skip(f"{tool} {oldest[0]}.{oldest[1]} or newer is not installed")
@@ -82,6 +86,6 @@ def test_node_example_passes(tmp_path: Path) -> None:
 
 @pytest.mark.soak
 def test_franz_go_recognises_kafka_4(go_module: Path, target: Target) -> None:
-    """It guesses from the advertised APIs, and a single missing one makes it name a much older release."""
+    """franz-go guesses the version from the advertised APIs, and a single missing one makes it name a much older release."""
     shutil.copy(Path(__file__).parent / "go/version_guess.go", go_module)
     assert run(go_module, "go", "run", "version_guess.go", target.bootstrap_servers) == "v4.3\n"

@@ -1,4 +1,10 @@
-"""Compares `tinykraft features` with kafka-features.sh while feature levels change, against tinykraft and Apache Kafka."""
+"""Compares `tinykraft features` with kafka-features.sh while feature levels change, against tinykraft and Apache Kafka.
+
+A feature level is a number in the cluster's metadata that turns on a format or protocol. "Ours" is tinykraft, the project's
+Kafka-compatible broker. `ours(tool, target, ...)` runs one of tinykraft's tools, `theirs` runs Kafka's tool of that name, and
+`output` asserts success and returns the lines. `kafka_jars` provides Apache Kafka and its tools. `soak_after(n, cases)` leaves
+all but the first n cases to the slow soak tier.
+"""
 
 import re
 import shutil
@@ -22,13 +28,13 @@ FAILED = "The update failed for all features since the following feature had an 
 
 
 @pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache-kafka"]))
-def own(request: pytest.FixtureRequest, kafka_jars: str) -> Iterator[Target]:
+def own_broker(request: pytest.FixtureRequest, kafka_jars: str) -> Iterator[Target]:
     """A broker that no other test has."""
     with BrokerProcess() if request.param == "ours" else ApacheKafka() as broker:
         yield Target(request.param, broker.bootstrap_servers)
 
 
-def said(target: Target, arguments: str, status: int = 0) -> list[str]:
+def both_tools(target: Target, arguments: str, status: int = 0) -> list[str]:
     """Run both tools, assert that their output is equal except for the epoch, and return it."""
     found = []
     for run in (theirs, ours):
@@ -40,27 +46,30 @@ def said(target: Target, arguments: str, status: int = 0) -> list[str]:
 
 
 def wait_for(target: Target, feature: str, level: int | str) -> None:
+    """Wait until the broker reports this finalized level of the feature."""
     row = re.compile(rf"Feature: {feature} .* FinalizedVersionLevel: {level} ")
     wait_until(lambda: any(map(row.match, lines(ours("features", target, "describe").stdout))), f"{feature} {level}")
 
 
-def test_feature_levels_can_be_downgraded_and_upgraded(own: Target) -> None:
+def test_feature_levels_can_be_downgraded_and_upgraded(own_broker: Target) -> None:
     row = "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2 Epoch:"
-    assert row in said(own, "describe")
-    assert said(own, "downgrade --feature transaction.version=1") == ["transaction.version was downgraded to 1."]
-    wait_for(own, "transaction.version", 1)
-    assert said(own, f"disable --feature {ELR} --feature transaction.version") == [
+    assert row in both_tools(own_broker, "describe")
+    assert both_tools(own_broker, "downgrade --feature transaction.version=1") == ["transaction.version was downgraded to 1."]
+    wait_for(own_broker, "transaction.version", 1)
+    assert both_tools(own_broker, f"disable --feature {ELR} --feature transaction.version") == [
         f"{ELR} was disabled.",
         "transaction.version was disabled.",
     ]
-    wait_for(own, ELR, 0)
-    assert said(own, "upgrade --feature transaction.version=2 --dry-run") == ["transaction.version can be upgraded to 2."]
-    assert said(own, f"upgrade --metadata 4.3 --feature {ELR}=1 --feature transaction.version=2")[1:] == [
+    wait_for(own_broker, ELR, 0)
+    assert both_tools(own_broker, "upgrade --feature transaction.version=2 --dry-run") == [
+        "transaction.version can be upgraded to 2."
+    ]
+    assert both_tools(own_broker, f"upgrade --metadata 4.3 --feature {ELR}=1 --feature transaction.version=2")[1:] == [
         f"{ELR} was upgraded to 1.",
         "metadata.version was upgraded to 30.",
         "transaction.version was upgraded to 2.",
     ]
-    wait_for(own, "transaction.version", 2)
+    wait_for(own_broker, "transaction.version", 2)
 
 
 @pytest.mark.parametrize(
@@ -74,23 +83,30 @@ def test_feature_levels_can_be_downgraded_and_upgraded(own: Target) -> None:
         ("downgrade --feature metadata.version=29 --unsafe", "Unsafe metadata downgrade is not supported in this version."),
     ],
 )
-def test_invalid_feature_update_is_rejected_with_kafkas_reason(own: Target, arguments: str, reason: str) -> None:
-    (line,) = said(own, arguments, 1)
+def test_invalid_feature_update_is_rejected_with_kafkas_reason(own_broker: Target, arguments: str, reason: str) -> None:
+    (line,) = both_tools(own_broker, arguments, 1)
     assert FAILED in line
     assert line.endswith(reason)
 
 
-def test_version_mapping_and_feature_dependencies_match_kafkas_tool(own: Target) -> None:
+def test_version_mapping_and_feature_dependencies_match_kafkas_tool(own_broker: Target) -> None:
     for release in ("3.3-IV3", "3.7", "3.9.1", "4.0-IV0", "4.0-IV2", "4.1", "4.2-IV0", "4.3"):
-        assert said(own, f"version-mapping --release-version {release}")[0].endswith(f" ({release})")
-    assert said(own, "version-mapping")[0] == "metadata.version=30 (4.3-IV0)"
-    assert len(said(own, f"feature-dependencies --feature {ELR}=1 --feature metadata.version=7 --feature kraft.version=1")) == 4
+        assert both_tools(own_broker, f"version-mapping --release-version {release}")[0].endswith(f" ({release})")
+    assert both_tools(own_broker, "version-mapping")[0] == "metadata.version=30 (4.3-IV0)"
+    assert (
+        len(
+            both_tools(
+                own_broker, f"feature-dependencies --feature {ELR}=1 --feature metadata.version=7 --feature kraft.version=1"
+            )
+        )
+        == 4
+    )
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("by", ["tinykraft", "kafka-storage"])
 def test_both_brokers_begin_with_the_levels_that_either_tool_has_formatted(tmp_path: Path, by: str) -> None:
-    """Apache Kafka then reads what our controller has written at an early level, and raises it."""
+    """Each broker is once the `first` to start on the directory. After ours, Kafka must read its metadata and upgrade it."""
     settings = {"process.roles": "broker,controller", "controller.listener.names": "CONTROLLER", "node.id": "1"}
     port, controller_port = free_ports(2)
     controller = f"127.0.0.1:{controller_port}"

@@ -1,4 +1,8 @@
-"""librdkafka with `client.rack` reads from the replica in its rack (KIP-392), and goes on when that replica is moved away."""
+"""librdkafka with `client.rack` reads from the replica in its rack (KIP-392), and goes on when that replica is moved away.
+
+The test runs against two brokers of tinykraft ("ours") and of Apache Kafka. Broker 1, the leader, is in rack "a", and broker 2 in
+rack "b". `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+"""
 
 import json
 from collections.abc import Iterator
@@ -39,6 +43,7 @@ def test_consumer_fetches_from_its_rack_while_the_rack_has_a_replica(servers: st
     source = None
 
     def note_source(statistics: str) -> None:
+        """Note from librdkafka's statistics which broker the consumer fetches from."""
         nonlocal source
         source = json.loads(statistics)["topics"].get("t", {}).get("partitions", {}).get("0", {}).get("broker")
 
@@ -47,6 +52,7 @@ def test_consumer_fetches_from_its_rack_while_the_rack_has_a_replica(servers: st
         assert producer.flush(TIMEOUT_SECONDS) == 0
 
     def has_read(count: int, node_id: int) -> bool:
+        """Poll, and return whether `count` records have been read and the consumer fetches from this broker."""
         values.extend(message.value() for message in consumer.consume(10, 0.05) if not message.error())
         return (len(values), source) == (count, node_id)
 
@@ -57,6 +63,7 @@ def test_consumer_fetches_from_its_rack_while_the_rack_has_a_replica(servers: st
         wait_until(lambda: has_read(1, 2), "the consumer to turn to the follower")
         write(b"second")
         wait_until(lambda: has_read(2, 2), "a record from the follower")
+        # Remove the replica on broker 2.
         topic = ReassignableTopic(name="t", partitions=[ReassignablePartition(partition_index=0, replicas=[1])])
         connections.any().ask(AlterPartitionReassignmentsRequest(topics=[topic]), AlterPartitionReassignmentsResponse)
         write(b"third")

@@ -1,4 +1,8 @@
-"""Conformance tests of consumer groups with aiokafka, which uses old API versions, against tinykraft and Apache Kafka."""
+"""Conformance tests of consumer groups with aiokafka, which uses old API versions, against tinykraft and Apache Kafka.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -145,6 +149,7 @@ def test_admin_client_describes_groups_and_lists_their_offsets(target: Target, m
             assert (group, "consumer") in [(name, kind) for name, kind, *_ in await admin.list_consumer_groups()]
             (response,) = await admin.describe_consumer_groups([group])
             (described,) = response.groups
+            # The tuple is (error, group id, state, protocol type, protocol, members). A member is (id, client id, host, ...).
             assert (described[1], described[2], described[3]) == (group, "Stable", "consumer")
             assert [found[1:3] for found in described[5]] == [("its-client", "/127.0.0.1")]
         assert await admin.list_consumer_group_offsets(group) == {TopicPartition(topic, 0): OffsetAndMetadata(0, "")}

@@ -1,4 +1,9 @@
-"""Conformance tests of rebalances, dead members and commits with confluent-kafka, against tinykraft and Apache Kafka."""
+"""Conformance tests of rebalances, dead members and commits with confluent-kafka, against tinykraft and Apache Kafka.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+SHORT_SESSION_MS is for a member whose session timeout the test waits out.
+"""
 
 import json
 import subprocess
@@ -32,18 +37,18 @@ class Member:
             "topic.metadata.refresh.interval.ms": 1000,
         }
         self.consumer = Consumer({**settings, **config})
-        self.given: list[set[int]] = []
-        self.taken: list[set[int]] = []
+        self.assigned: list[set[int]] = []
+        self.revoked: list[set[int]] = []
         self.lost: list[set[int]] = []
         self.values: list[bytes | None] = []
         self.errors: list[KafkaError] = []
         self.consumer.subscribe(topics, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
 
     def _on_assign(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.given.append({partition.partition for partition in partitions})
+        self.assigned.append({partition.partition for partition in partitions})
 
     def _on_revoke(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.taken.append({partition.partition for partition in partitions})
+        self.revoked.append({partition.partition for partition in partitions})
 
     def _on_lost(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         self.lost.append({partition.partition for partition in partitions})
@@ -95,12 +100,12 @@ def test_cooperative_rebalance_revokes_only_the_partitions_that_move(target: Tar
         poll_until([first], lambda: first.assignment() == {0, 1, 2, 3})
         second = stack.enter_context(joined(target, group, topic, **config))
         poll_until([first, second], lambda: len(first.assignment()) == len(second.assignment()) == 2)
-        assert [len(taken) for taken in first.taken] == [2]
-        assert first.assignment() == {0, 1, 2, 3} - first.taken[0]
-        assert set().union(*second.given) == first.taken[0]
+        assert [len(revoked) for revoked in first.revoked] == [2]
+        assert first.assignment() == {0, 1, 2, 3} - first.revoked[0]
+        assert set().union(*second.assigned) == first.revoked[0]
         second.consumer.unsubscribe()
         poll_until([first], lambda: first.assignment() == {0, 1, 2, 3})
-        assert set().union(*first.given[1:]) == first.taken[0]
+        assert set().union(*first.assigned[1:]) == first.revoked[0]
         assert first.lost == second.lost == []
 
 
@@ -112,7 +117,7 @@ def test_eager_rebalance_revokes_all_partitions(target: Target, make_topic: Make
         poll_until([first], lambda: first.assignment() == {0, 1, 2, 3})
         second = stack.enter_context(joined(target, group, topic, **config))
         poll_until([first, second], lambda: len(first.assignment()) == len(second.assignment()) == 2)
-        assert {0, 1, 2, 3} in first.taken
+        assert {0, 1, 2, 3} in first.revoked
         # The range assignor gives each member consecutive partitions.
         assert {frozenset(first.assignment()), frozenset(second.assignment())} == {frozenset({0, 1}), frozenset({2, 3})}
 
@@ -127,7 +132,8 @@ def test_members_that_share_no_strategy_cannot_share_a_group(target: Target, mak
         assert first.assignment() == {0, 1}
 
 
-DYING = """
+# A consumer that prints its number of partitions after each poll.
+MEMBER_SCRIPT = """
 import json, sys
 from confluent_kafka import Consumer
 consumer = Consumer(json.loads(sys.argv[1]))
@@ -149,7 +155,7 @@ class ProcessMember:
             "heartbeat.interval.ms": 200,
             **config,
         }
-        command = [sys.executable, "-c", DYING, json.dumps(settings), topic]
+        command = [sys.executable, "-c", MEMBER_SCRIPT, json.dumps(settings), topic]
         self._process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         self.held = -1
         self._reader = threading.Thread(target=self._read, daemon=True)
@@ -193,12 +199,12 @@ def test_killed_static_member_rejoins_without_a_rebalance(target: Target, make_t
     with joined(target, group, topic, **{"group.instance.id": "alive"}) as alive:
         with in_a_process(target, group, topic, **{"group.instance.id": "dying"}) as dying:
             poll_until([alive], lambda: dying.held == len(alive.assignment()) == 1)
-        given = len(alive.given)
+        assigned = len(alive.assigned)
         with in_a_process(target, group, topic, **{"group.instance.id": "dying"}) as again:
             poll_until([alive], lambda: again.held == 1)
             for _ in range(10):
                 alive.poll()
-            assert len(alive.given) == given
+            assert len(alive.assigned) == assigned
 
 
 def test_member_that_exceeds_max_poll_interval_is_removed_and_rejoins(target: Target, make_topic: MakeTopic) -> None:
@@ -208,6 +214,7 @@ def test_member_that_exceeds_max_poll_interval_is_removed_and_rejoins(target: Ta
         joined(target, group, topic) as quick,
     ):
         poll_until([slow, quick], lambda: len(slow.assignment()) == len(quick.assignment()) == 1)
+        # `slow` is not polled here, so it exceeds its interval.
         poll_until([quick], lambda: quick.assignment() == {0, 1})
         poll_until([slow, quick], lambda: bool(slow.errors))
         assert slow.errors[0].code() == KafkaError._MAX_POLL_EXCEEDED
@@ -283,7 +290,7 @@ def test_group_without_offsets_starts_at_auto_offset_reset(
     send(target, topic, 3)
     with joined(target, group, topic, **{"auto.offset.reset": reset}) as member:
         poll_until([member], lambda: member.assignment() == {0})
-        # Its position is known once it has asked for the end.
+        # Poll until the consumer has looked up its start offset, so that "late" is written after that.
         for _ in range(20):
             member.poll()
         producer = Producer({"bootstrap.servers": target.bootstrap_servers})

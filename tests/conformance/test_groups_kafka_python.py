@@ -1,4 +1,8 @@
-"""Conformance tests of consumer groups with kafka-python (newest API versions), against tinykraft and Apache Kafka."""
+"""Conformance tests of consumer groups with kafka-python (newest API versions), against tinykraft and Apache Kafka.
+
+The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
+Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+"""
 
 import threading
 import time
@@ -94,12 +98,12 @@ def send(target: Target, topic: str, count: int) -> None:
     "assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor, StickyPartitionAssignor], ids=lambda assignor: assignor.name
 )
 def test_partitions_are_rebalanced_when_members_join_and_leave(target: Target, make_topic: MakeTopic, assignor: type) -> None:
-    orders, two, group = make_topic(3), make_topic(3), target.fresh("group")
-    everything = {(topic, index) for topic in (orders, two) for index in range(3)}
+    first_topic, second_topic, group = make_topic(3), make_topic(3), target.fresh("group")
+    everything = {(topic, index) for topic in (first_topic, second_topic) for index in range(3)}
     config = {"partition_assignment_strategy": [assignor]}
-    with joined(target, group, orders, two, **config) as first:
+    with joined(target, group, first_topic, second_topic, **config) as first:
         eventually(lambda: first.assignment == everything)
-        with joined(target, group, orders, two, **config) as second:
+        with joined(target, group, first_topic, second_topic, **config) as second:
             # The range assignor splits each topic separately, so one member gets more. The others balance over all partitions.
             sizes = [2, 4] if assignor is RangePartitionAssignor else [3, 3]
             eventually(lambda: sorted((len(first.assignment), len(second.assignment))) == sizes)
@@ -108,9 +112,14 @@ def test_partitions_are_rebalanced_when_members_join_and_leave(target: Target, m
 
 
 def test_members_with_different_subscriptions_share_a_group(target: Target, make_topic: MakeTopic) -> None:
-    orders, two, group = make_topic(2), make_topic(2), target.fresh("group")
-    with joined(target, group, orders) as first, joined(target, group, two) as second:
-        eventually(lambda: first.assignment == {(orders, 0), (orders, 1)} and second.assignment == {(two, 0), (two, 1)})
+    first_topic, second_topic, group = make_topic(2), make_topic(2), target.fresh("group")
+    with joined(target, group, first_topic) as first, joined(target, group, second_topic) as second:
+        eventually(
+            lambda: (
+                first.assignment == {(first_topic, 0), (first_topic, 1)}
+                and second.assignment == {(second_topic, 0), (second_topic, 1)}
+            )
+        )
 
 
 def test_static_member_rejoins_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
@@ -136,7 +145,7 @@ def test_commit_and_seek_set_the_position(target: Target, make_topic: MakeTopic)
     )
     consumer.assign([partition])
     assert consumer.committed(partition) is None
-    consumer.commit({partition: OffsetAndMetadata(4, "a note 글", -1)})
+    consumer.commit({partition: OffsetAndMetadata(4, "a note 글", -1)})  # -1: no leader epoch.
     assert consumer.committed(partition) == 4
     found = consumer.committed(partition, metadata=True)
     assert (found.offset, found.metadata) == (4, "a note 글")

@@ -1,4 +1,7 @@
-"""Checks that released names of `board_web` can still be imported from their former modules."""
+"""Checks that released names of `board_web` can still be imported from their former modules.
+
+The three names below are aliases, which are kept so that code written against an earlier release still works.
+"""
 
 from board_web.learn.state import Gate
 from board_web.markup import markdown

@@ -1,4 +1,8 @@
-"""/readyz warns when the requests that come through a proxy are refused."""
+"""Tests that /readyz warns the operator when the requests that come through a reverse proxy are refused.
+
+With a missing or wrong BOARD_PUBLIC_URL, local checks pass while every visitor gets status 400. Without the `public` fixture HOST
+is not an allowed host, but localhost is.
+"""
 
 import pytest
 from board_web import proxy_health
@@ -9,12 +13,14 @@ PROXIED = {"X-Forwarded-For": "203.0.113.7"}
 
 
 def warning(client):
+    """Return the warning about the proxy that /readyz reports, or None."""
     answer = client.get("/readyz")
     assert answer.status_code == 200 and int(answer["Content-Length"]) == len(answer.content)
     return answer.json().get("warnings", {}).get("proxy")
 
 
 def visit(client, host, headers=PROXIED, path="/robots.txt", **options):
+    """Send a request with this Host header, by default as if through a proxy, and return its status code."""
     return client.get(path, headers={"Host": host, **headers}, **options).status_code
 
 
@@ -40,8 +46,9 @@ def test_a_wrong_host_without_a_proxy_is_no_fault(client):
 def test_scanner_causes_a_warning_only_while_no_visitor_is_served(client, monkeypatch):
     assert (visit(client, "localhost"), visit(client, "scanner.example")) == (200, 400)
     assert warning(client) is None
-    monkeypatch.setattr(proxy_health, "QUIET_SECONDS", -1)
+    monkeypatch.setattr(proxy_health, "QUIET_SECONDS", -1)  # The last served visitor now counts as long ago.
     assert visit(client, "\x1b[2J" + "x" * 500) == 400
+    # The reported host name is sanitized and shortened.
     assert "\x1b" not in warning(client) and "x" * 101 not in warning(client)
 
 
@@ -60,6 +67,7 @@ def test_the_health_checks_of_a_proxy_do_not_hide_refused_visitors(client):
 @pytest.mark.parametrize(("host", "headers"), [(HOST, PROXIED), (HOST, {}), ("testserver", {})])
 def test_a_proxy_that_stops_saying_https_is_reported_at_once(client, host, headers):
     assert visit(client, HOST, secure=True) == 200
+    # Without any header, a redirect loop is detected only after five redirects.
     assert [visit(client, host, headers) for _ in range(6)][-1] == 400
     # The REST API answers without HTTPS, which says nothing about the pages.
     assert visit(client, HOST, path="/v1/site") == 200

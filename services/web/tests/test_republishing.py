@@ -1,4 +1,10 @@
-"""Tests of republishing accounts and view counts to Kafka. The article service's tests cover the shared mechanism."""
+"""Tests of republishing accounts and view counts to Kafka. The article service's tests cover the shared mechanism.
+
+Republishing writes the database's present state to the log again, so that the two agree after either has lost data. `stores` is
+this service's database with a real broker. Its `send()` delivers the outbox's events, `fault()` names the mismatch that the
+service detects ("" for none), `lacks()` lists why consumers could not rebuild from the log, and `events(run)` reads the events of
+one republish, or all.
+"""
 
 import uuid
 from datetime import timedelta
@@ -15,45 +21,51 @@ from servicekit.outbox.publishing import now
 pytestmark = pytest.mark.full
 
 
-def view(article_id: int, count: int) -> None:
+def add_views(article_id: int, count: int) -> None:
     writing.write(valkey.Batch(uuid.uuid4(), {article_id: count}))
 
 
-def short(events: list[Envelope]) -> set[tuple[object, ...]]:
+def summaries(events: list[Envelope]) -> set[tuple[object, ...]]:
+    """Return the (type, id of the account or post, version, view count) of each event."""
     return {(event.type, int(event.subject), event.aggregateversion, event.data.get("view_count")) for event in events}
 
 
 def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: Stores) -> None:
     first_day = (now() - timedelta(days=2)).replace(microsecond=0)
+    # Before the backup: one account, and post 7 with two imported totals (3, then 5) and one live view.
     kept = services.account_ensure(name="민지", is_staff=False)
     views_import([{"article_id": "7", "view_count": count, "counted_at": first_day} for count in (3, 5)])
-    view(7, 1)
+    add_views(7, 1)
     stores.send()
     copy = stores.copy_database()
+    # These changes reach the log, but are lost from the database when the backup is restored.
     lost = services.account_ensure(name="lost", is_staff=False)
     standing.suspend(kept, by=None, reason="lost")
-    view(7, 10)
-    view(8, 2)
+    add_views(7, 10)
+    add_views(8, 2)
     stores.send()
     stores.restore_database(copy)
     assert stores.fault() == "older database"
 
     result = stores.republish()
     assert (result.deleted, stores.fault(), stores.lacks()) == (1, "", [])
+    # Republished versions are above the log's, so that consumers accept them. What the database lacks is deleted or set to 0.
     accounts = {("user.created", kept.id, 3, None), ("user.updated", kept.id, 3, None)}
     views = {("article.viewed", 7, 2, 5), ("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
-    of_the_log = {("user.deleted", lost.id, 2, None), ("article.viewed", 8, 1, 2)}
-    assert short(stores.events(result)) == accounts | views | of_the_log
+    only_in_the_log = {("user.deleted", lost.id, 2, None), ("article.viewed", 8, 1, 2)}
+    assert summaries(stores.events(result)) == accounts | views | only_in_the_log
 
+    # Now the log is lost, and is filled again from the database.
     stores.lose_log()
     assert stores.fault() == "lost log"
     stores.republish()
     found = stores.events()
-    assert short(found) == accounts | views
+    assert summaries(found) == accounts | views
     assert [event.data["view_count"] for event in found if event.time == first_day] == [5]
 
 
 def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):
+    # Counts with times in the future, as after the clock was set back.
     first_day = (now() + timedelta(days=1)).replace(microsecond=0)
     later = first_day + timedelta(days=2)
     views_import([{"article_id": "7", "view_count": count, "counted_at": at} for count, at in ((3, first_day), (5, later))])

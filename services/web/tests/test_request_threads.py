@@ -13,7 +13,7 @@ SCOPE = {
     "method": "POST",
     "scheme": "https",
     "http_version": "1.1",
-    "path": "/b/자유",
+    "path": "/b/자유",  # A non-ASCII path, which WSGI passes as UTF-8 bytes decoded as Latin-1.
     "raw_path": b"/b/%EC%9E%90%EC%9C%A0",
     "query_string": b"q=%EA%B8%80",
     "server": ("127.0.0.1", 8000),
@@ -64,6 +64,7 @@ def test_environ_has_the_requests_path_headers_and_body() -> None:
 
 @pytest.mark.parametrize("name", [b"x_forwarded_for", b"content_length"])
 def test_header_cannot_impersonate_another_in_the_environ(name: bytes) -> None:
+    """WSGI turns hyphens into underscores, so a header with underscores would get the key of the real one."""
     seen, _, _ = request([(name, b"7")])
     assert "HTTP_X_FORWARDED_FOR" not in seen and seen["CONTENT_LENGTH"] == "0"
 

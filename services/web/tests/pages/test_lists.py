@@ -1,4 +1,11 @@
-"""Tests of the list pages (home, boards, popular posts): content, sorting, pagination, and outages of other services."""
+"""Tests of the list pages (home, boards, popular posts): content, sorting, pagination, and outages of other services.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+Pages are in Korean by default. `services` is an in-memory fake of the backend services, and `services.article()` adds a post (an
+"article" in code). read-view is the service that builds the lists of posts from Kafka events. Services named in `services.down`
+answer 503, and `services.asked` lists the requests that they got. /b/SLUG lists one board (a forum section): board 1 is "free",
+and board 2 is "questions". Korean titles are arbitrary test data.
+"""
 
 import html
 import re
@@ -23,22 +30,23 @@ def test_home_shows_popular_and_new_posts_of_all_boards(guest: Any, services: Bo
     page = guest.get("/")
     assert titles(page.html) == ["인기 있는 글", "조용한 글"]
     assert re.findall("<bdi>(.*?)</bdi>", page.html.partition('class="ranks"')[2]) == ["인기 있는 글"]
+    # "9 points" (3 for each like), the board "Questions", and the author "User 7"
     assert "9점" in page.text and "질문" in page.text and "사용자 7" in page.text
 
 
 def test_home_leads_to_the_lessons(guest: Any) -> None:
-    assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)
+    assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)  # "in nineteen sentences"
 
 
 def test_drill_and_load_boards_are_not_in_the_menu(join: Callable[..., Any], services: BoardServices) -> None:
-    """Only programs write there."""
+    """Only programs write to these two boards: failure experiments (훈련, "drills") and the load generator (부하 시험)."""
     for board_id, slug, name in (("7", "drills", "훈련"), ("8", "load", "부하 시험")):
         services.boards.append(services.boards[0] | {"id": board_id, "slug": slug, "name_ko": name})
     board.boards.reload()
     minji = join("minji")
     for path in ("/", "/b/free", "/b/free/new"):
         page = minji.get(path)
-        assert "자유" in page.text and "훈련" not in page.text and "부하 시험" not in page.text
+        assert "자유" in page.text and "훈련" not in page.text and "부하 시험" not in page.text  # 자유 is the board "free".
     assert "훈련" in minji.get("/b/drills").text and 'value="drills"' in minji.get("/b/drills/new").html
 
 
@@ -50,7 +58,7 @@ def test_in_compose_an_empty_board_names_the_command_that_works_there(guest: Any
 
 def test_an_empty_board_says_what_to_do(guest: Any) -> None:
     assert "./board seed" in guest.get("/").text
-    assert "첫 글을 써 보세요" in guest.get("/b/free").text
+    assert "첫 글을 써 보세요" in guest.get("/b/free").text  # "Write the first post"
 
 
 def test_board_has_40_rows_per_page_and_page_numbers(guest: Any, services: BoardServices) -> None:
@@ -70,11 +78,11 @@ def test_a_board_is_sorted_and_its_pages_keep_the_order(guest: Any, services: Bo
     liked = guest.get("/b/free?sort=liked")
     assert titles(liked.html)[:2] == ["44", "41"] and titles(liked.html)[15] == "43"
     assert re.findall(r'href="([^"]+)" aria-current="page">([^<]+)', liked.html)[1:] == [
-        ("/b/free?sort=liked", "좋아요순"),
+        ("/b/free?sort=liked", "좋아요순"),  # "Most liked"
         ("?sort=liked&amp;page=1", "1"),
     ]
     assert titles(guest.get("/b/free?sort=liked&page=2").html) == ["12", "9", "6", "3", "0"]
-    # The article service knows the newest alone, and the page says so.
+    # Without read-view the list comes from the article service, which sorts only by age. The page marks "Newest" (최신).
     services.down = {"read-view"}
     newest = guest.get("/b/free?sort=liked")
     assert titles(newest.html)[0] == "44" and 'href="/b/free" aria-current="page">최신' in newest.html
@@ -111,7 +119,7 @@ def test_pages_after_the_tenth_use_a_cursor(guest: Any, services: BoardServices)
 def test_unknown_url_gives_a_404_page_with_a_link_home(path: str, guest: Any) -> None:
     page = guest.get(path)
     assert page.status == 404
-    assert "페이지를 찾을 수 없습니다" in page.text and 'href="/"' in page.html
+    assert "페이지를 찾을 수 없습니다" in page.text and 'href="/"' in page.html  # "Page not found"
 
 
 def test_disallowed_host_gives_400_that_names_the_setting(guest: Any) -> None:
@@ -119,25 +127,25 @@ def test_disallowed_host_gives_400_that_names_the_setting(guest: Any) -> None:
     assert answer.status_code == 400 and "ALLOWED_HOSTS" in answer.content.decode() and "192.168.0.5" in answer.content.decode()
 
 
-@pytest.mark.parametrize(("path", "place"), [("/b/free/", "/b/free"), ("/popular/?x=1", "/popular?x=1"), ("/logout", "/")])
-def test_guessable_urls_redirect_to_the_right_page(path: str, place: str, guest: Any) -> None:
-    assert guest.get(path).location == place
+@pytest.mark.parametrize(("path", "location"), [("/b/free/", "/b/free"), ("/popular/?x=1", "/popular?x=1"), ("/logout", "/")])
+def test_guessable_urls_redirect_to_the_right_page(path: str, location: str, guest: Any) -> None:
+    assert guest.get(path).location == location
 
 
 def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardServices) -> None:
     article = services.article(title="좋은 글", like_count=3, like_version=3)
     services.comment(article["id"])
     page = guest.get("/popular")
-    assert "11점 = 9+2+0" in page.text
+    assert "11점 = 9+2+0" in page.text  # 11 points: 9 for the likes, 2 for the comment, 0 for views
     days = re.findall(r'href="(/popular/[\d-]+)"', page.html)
-    assert len(days) == 6
+    assert len(days) == 6  # The seventh day is the open page.
     assert all(guest.get(day).status == 200 for day in days)
 
 
-@pytest.mark.parametrize(("path", "questions"), [("/", 2), ("/b/free", 1), ("/popular", 1)])
+@pytest.mark.parametrize(("path", "calls"), [("/", 2), ("/b/free", 1), ("/popular", 1)])
 @pytest.mark.full
 def test_list_needs_a_constant_number_of_calls_and_queries(
-    path: str, questions: int, join: Callable[..., Any], services: BoardServices
+    path: str, calls: int, join: Callable[..., Any], services: BoardServices
 ) -> None:
     """Two calls to other services at most, and five queries, whoever wrote the articles."""
     minji = join("minji")
@@ -146,7 +154,7 @@ def test_list_needs_a_constant_number_of_calls_and_queries(
     services.asked.clear()
     with CaptureQueriesContext(connection) as queries:
         assert "minji" in minji.get(path).text
-    assert len(services.asked) == questions
+    assert len(services.asked) == calls
     assert len(queries) <= 5
 
 
@@ -161,8 +169,9 @@ def test_a_page_that_has_not_changed_is_not_sent_again(guest: Any, services: Boa
 def test_list_shows_a_notice_when_the_projection_lags(guest: Any, services: BoardServices) -> None:
     services.article()
     services.lag_ms = 1500
-    assert "늦게 갱신" not in guest.get("/").text + guest.get("/b/free").text
+    assert "늦게 갱신" not in guest.get("/").text + guest.get("/b/free").text  # "updated late"
     services.lag_ms = 12_300
+    # "is being updated 12 seconds late"
     assert "12초 늦게 갱신되고 있습니다" in guest.get("/").text and "12초 늦게 갱신되고 있습니다" in guest.get("/b/free").text
 
 
@@ -170,7 +179,7 @@ def test_lists_and_articles_show_the_view_count(guest: Any, services: BoardServi
     from board_web.counting.models import Views
 
     article = services.article()
-    assert "조회 0" in guest.get("/b/free").text
+    assert "조회 0" in guest.get("/b/free").text  # "0 views"
     Views.objects.create(article_id=int(article["id"]), view_count=1204, view_version=3)
     assert all("조회 1,204" in guest.get(path).text for path in ("/", "/b/free", f"/a/{article['id']}"))
 
@@ -184,10 +193,11 @@ def test_outage_of_a_service_affects_only_its_part_of_the_page(guest: Any, servi
     services.article(title="글")
     services.down = {"popular"}
     page = guest.get("/")
+    # "Popular posts cannot be loaded right now"
     assert page.status == 200 and titles(page.html) == ["글"] and "지금은 인기글을 불러올 수 없습니다" in page.text
     services.down = {"read-view", "article"}
     page = guest.get("/")
-    assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
+    assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text  # "New posts cannot be loaded right now"
 
 
 def test_failed_load_of_the_boards_is_not_retried_by_every_page(
@@ -200,7 +210,7 @@ def test_failed_load_of_the_boards_is_not_retried_by_every_page(
     assert boards.all() == boards.all() == []
     assert services.asked.count(("article", "GET", "/v1/boards")) == 1
     services.down = set()
-    monkeypatch.setattr(boards, "_ask_at", 0.0)
+    monkeypatch.setattr(boards, "_ask_at", 0.0)  # The time for the next attempt has come.
     assert len(boards.all()) == 6
 
 
@@ -225,14 +235,17 @@ def test_the_next_page_repeats_nothing_when_posts_have_arrived(guest: Any, servi
     before = [services.article()["id"] for _ in range(130)][::-1]
     first = page = guest.get(f"/b/free?sort={sort}")
     seen = rows(page)
+    # Follow the "next" links, while 15 posts arrive before each step.
     while 'rel="next"' in page.html:
         for _ in range(15):
             services.article()
         page = follow(page, ' rel="next"')
         seen += rows(page)
     assert seen == before and 'aria-current="page">4<' in page.html
+    # The links to numbered and previous pages also stay relative to the list as it was at first.
     third = follow(first, ">3<")
     assert rows(third) == before[80:120] and rows(follow(third, ' rel="prev"')) == before[40:80]
+    # A typed page number counts from the present top, so the 45 new posts have shifted the rows.
     assert rows(guest.get(f"/b/free?sort={sort}&page=3"))[5:] == before[40:75]
-    beyond = follow(third, ">5<")
+    beyond = follow(third, ">5<")  # A link past the end redirects to the last page.
     assert beyond.status == 303 and rows(guest.get(beyond.location)) == before[120:]

@@ -1,4 +1,11 @@
-"""Tests of the two modes of a board: "club", which hides Kafka, and "learner", which shows the console and lessons."""
+"""Tests of the two modes of a board: "club", which hides Kafka, and "learner", which shows the console and lessons.
+
+"Board" here means a whole installation of the site. The console is the set of pages that show the Kafka cluster. BOARD_MODE
+(`settings.MODE`) fixes the mode; otherwise the mode stored in the database applies, and "" means that none was chosen.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services.
+"""
 
 import os
 import re
@@ -21,12 +28,13 @@ from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
 URL = "https://board.example.org"
+# The same four words in English and in Korean.
 TECHNICAL = re.compile("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", re.IGNORECASE)
-NO_PAGES_OF_A_CLUB = ("console", "learn", "v1/")
+UNCHECKED_PREFIXES = ("console", "learn", "v1/")  # The console, the lessons and the REST API may mention Kafka.
 
 
 def migrate(directory: Path, *arguments: str, **variables: str) -> list[str]:
-    """Start a board's database with these variables. Return its stored modes."""
+    """Run `manage.py migrate` with these environment variables. Return the stored modes, or [] after a partial migration."""
     path = directory / "web.sqlite3"
     env = os.environ | {"DATABASE_URL": f"sqlite:///{path}", "BOARD_CONSOLE": ""} | variables
     subprocess.run([sys.executable, Path(__file__).parents[2] / "manage.py", "migrate", "-v0", *arguments], env=env, check=True)
@@ -44,7 +52,7 @@ def test_a_new_public_board_becomes_a_club_and_stays_one(tmp_path: Path) -> None
 
 @pytest.mark.full
 def test_a_board_that_was_there_before_gets_no_mode(tmp_path: Path) -> None:
-    migrate(tmp_path, "accounts", "0008")
+    migrate(tmp_path, "accounts", "0008")  # A database of an earlier release.
     assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == []
 
 
@@ -92,12 +100,14 @@ def test_no_page_of_a_club_mentions_kafka(join: Join, services: BoardServices, s
     post = services.article(writer_id=member.id, title="산행", content="토요일")
     comment = services.comment(post["id"], writer_id=member.id, content="좋아요")
     values = {"article_id": post["id"], "comment_id": comment["id"], "slug": "free", "name": "mina", "day": "2026-12-24"}
+    # Build one path for every route, with real ids in its placeholders.
     paths = ["/nowhere", "/search?q=hike"]
     for route in routes(get_resolver().url_patterns):
-        if not route.startswith(NO_PAGES_OF_A_CLUB):
+        if not route.startswith(UNCHECKED_PREFIXES):
             known = values | {"subject_id": comment["id"] if "comment/" in route else post["id"]}
             paths.append("/" + re.sub(r"<(?:\w+:)?(\w+)>", lambda found, known=known: known.get(found[1], "1"), route))
 
+    # Open every path as each visitor, first while all is well, then with lagging consumers and services that are down.
     shown = set()
     for is_troubled in (False, True):
         if is_troubled:

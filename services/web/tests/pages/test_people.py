@@ -1,4 +1,13 @@
-"""Tests of a member's profile page, with their posts and comments, and of the links that lead to it."""
+"""Tests of a member's profile page, with their posts and comments, and of the links that lead to it.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+Pages are in Korean by default. `services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a
+comment, and `now` holds the data. read-view is the service that builds the lists of posts from Kafka events. `services.hold()`
+freezes read-view, like a stalled consumer, until `release()`. Services named in `services.down` answer 503, and `services.asked`
+lists the requests that they got.
+
+/u/NAME is a profile, /a/ID a post and /c/ID a comment. In the test data, 글 means "post" and 댓글 "comment".
+"""
 
 import re
 from collections.abc import Callable
@@ -23,7 +32,7 @@ def test_profile_lists_the_members_posts(guest: Any, join: Join, services: Board
     services.article(title="준의 글", writer_id=jun.id)
     services.asked.clear()
     page = guest.get("/u/minji")
-    assert page.status == 200 and "질문" in page.text
+    assert page.status == 200 and "질문" in page.text  # "Questions", the name of board 2
     assert links(page.html, "/a/") == ["민지의 글"]
     assert services.asked == [("read-view", "GET", f"/v1/writers/{minji.id}/articles")]
 
@@ -57,9 +66,10 @@ def test_comments_of_a_deleted_post_leave_the_profile(guest: Any, join: Join, se
     assert links(minji.get("/u/jun/comments").html, "/c/") == []
     assert links(guest.get("/u/jun/comments").html, "/c/") == ["댓글"]
     services.release()
-    assert "작성한 댓글이 없습니다" in guest.get("/u/jun/comments").text
+    assert "작성한 댓글이 없습니다" in guest.get("/u/jun/comments").text  # "has written no comments"
 
 
+# As stored, in lower case, with a decomposed (NFD) Korean syllable, and with a full-width M.
 @pytest.mark.parametrize("spelling", ["김Minji", "김minji", "\u1100\u1175\u11b7MINJI", "김\uff2dinji"])
 @pytest.mark.full
 def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: Join) -> None:
@@ -72,12 +82,12 @@ def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: 
 def test_unknown_name_is_404(name: str, guest: Any) -> None:
     for page in (guest.get(f"/u/{name}"), guest.get(f"/u/{name}/comments")):
         assert page.status == 404
-        assert "존재하지 않는 사용자입니다" in page.text and 'href="/"' in page.html
+        assert "존재하지 않는 사용자입니다" in page.text and 'href="/"' in page.html  # "No such user"
 
 
 def test_empty_profile_says_that_there_are_no_posts_or_comments(guest: Any, join: Join) -> None:
     join("minji")
-    assert "작성한 글이 없습니다" in guest.get("/u/minji").text
+    assert "작성한 글이 없습니다" in guest.get("/u/minji").text  # "has written no posts"
     assert "작성한 댓글이 없습니다" in guest.get("/u/minji/comments").text
 
 
@@ -99,9 +109,9 @@ def test_outage_of_a_service_affects_only_its_part_of_the_profile(guest: Any, jo
     services.comment(services.article(title="글", writer_id=minji.id)["id"], content="댓글", writer_id=minji.id)
     services.down = {"comment"}
     assert links(guest.get("/u/minji").html, "/a/") == ["글"]
-    assert "지금은 댓글을 불러올 수 없습니다" in guest.get("/u/minji/comments").text
+    assert "지금은 댓글을 불러올 수 없습니다" in guest.get("/u/minji/comments").text  # "Comments cannot be loaded right now"
     services.down = {"read-view"}
-    assert "지금은 글을 불러올 수 없습니다" in guest.get("/u/minji").text
+    assert "지금은 글을 불러올 수 없습니다" in guest.get("/u/minji").text  # "Posts cannot be loaded right now"
     assert links(guest.get("/u/minji/comments").html, "/c/") == ["댓글"]
 
 
@@ -109,6 +119,7 @@ def test_new_post_appears_on_its_authors_profile_at_once(join: Join, services: B
     minji, jun = join("minji"), join("jun")
     services.hold()
     minji.post("/b/free/new", board="free", title="방금 쓴 글", content="내용")
+    # The author sees the post marked as "pending" (반영 중), and nobody else sees it yet.
     assert links(minji.get("/u/minji").html, "/a/") == ["방금 쓴 글"] and "반영 중" in minji.get("/u/minji").text
     assert links(minji.get("/u/jun").html, "/a/") == [] == links(jun.get("/u/minji").html, "/a/")
 
@@ -144,4 +155,4 @@ def test_every_name_links_to_its_profile_without_nested_links(join: Join, servic
 def test_a_writer_from_before_there_were_accounts_has_no_page(guest: Any, services: BoardServices) -> None:
     services.article(writer_id=7)
     page = guest.get("/b/free")
-    assert "사용자 7" in page.text and links(page.html, "/u/") == []
+    assert "사용자 7" in page.text and links(page.html, "/u/") == []  # "User 7": no account has this id.

@@ -1,4 +1,11 @@
-"""Tests of BOARD_PUBLIC_URL and BOARD_PROXY: the settings derived from them, absolute links, and hiding Kafka from members."""
+"""Tests of BOARD_PUBLIC_URL and BOARD_PROXY: the settings derived from them, absolute links, and hiding Kafka from members.
+
+These environment variables give the site's public address and its trusted reverse proxies. The console (pages that show the Kafka
+cluster) and the lessons (/learn) are open on a local site, and for staff only on a public one. FIRST_IS_STAFF makes the first
+account staff. BOARD_COMPOSE_ADDRESS is the host address on which Docker Compose publishes the site.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+"""
 
 import asyncio
 import json
@@ -16,7 +23,7 @@ from page_visitor import Visitor
 
 URL = "https://board.example.org"
 Join = Callable[..., Visitor]
-Read = Callable[..., dict[str, Any]]
+SettingsFor = Callable[..., dict[str, Any]]
 ABOUT_KAFKA = (
     "/console",
     "/console/topics",
@@ -29,36 +36,37 @@ ABOUT_KAFKA = (
 
 
 @pytest.fixture
-def read(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Read:
-    """The settings that some variables give, in a container whose gateway is 172.18.0.1."""
+def settings_for(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> SettingsFor:
+    """Return a function that evaluates settings.py with given environment variables, in a container with gateway 172.18.0.1."""
+    # A fake /proc/net/route, which has addresses in hexadecimal and in the machine's byte order.
     gateway = f"{int.from_bytes(bytes([172, 18, 0, 1]), sys.byteorder):08X}"
     routes = tmp_path / "route"
     routes.write_text(f"Iface\tDestination\tGateway\tFlags\neth0\t00000000\t{gateway}\t0003\neth0\t000012AC\t00000000\t0001\n")
     monkeypatch.setattr(deployment, "ROUTES", routes)
     monkeypatch.delenv("BOARD_CONSOLE")
 
-    def read(**variables: str) -> dict[str, Any]:
+    def settings_for(**variables: str) -> dict[str, Any]:
         with monkeypatch.context() as patch:
             for name, value in {"BOARD_CONTROL_URL": "http://127.0.0.1:1", "BOARD_CONTROL_TOKEN_FILE": "-", **variables}.items():
                 patch.setenv(name, value)
-            # Imported anew, and afterwards as it was.
+            # Make the shared settings module read the variables again. Both patches restore the original module afterwards.
             patch.delitem(sys.modules, "servicekit.settings")
             patch.setattr("servicekit.settings", sys.modules["servicekit"].settings)
             return runpy.run_path(str(Path(deployment.__file__).with_name("settings.py")))
 
-    return read
+    return settings_for
 
 
-def test_public_url_sets_hosts_secure_cookies_and_console_access(read: Read) -> None:
-    found = read(BOARD_PUBLIC_URL="https://Board.example.org:8443/")
+def test_public_url_sets_hosts_secure_cookies_and_console_access(settings_for: SettingsFor) -> None:
+    found = settings_for(BOARD_PUBLIC_URL="https://Board.example.org:8443/")
     assert {"board.example.org", "127.0.0.1"} <= set(found["ALLOWED_HOSTS"]) and found["CSRF_TRUSTED_ORIGINS"] == [f"{URL}:8443"]
     assert found["SESSION_COOKIE_SECURE"] and found["CSRF_COOKIE_SECURE"] and found["KAFKA_IS_FOR_STAFF"]
-    assert not found["FIRST_IS_STAFF"] and read()["FIRST_IS_STAFF"]
-    assert not read(BOARD_PUBLIC_URL=URL, BOARD_CONSOLE="everybody")["KAFKA_IS_FOR_STAFF"]
+    assert not found["FIRST_IS_STAFF"] and settings_for()["FIRST_IS_STAFF"]
+    assert not settings_for(BOARD_PUBLIC_URL=URL, BOARD_CONSOLE="everybody")["KAFKA_IS_FOR_STAFF"]
 
 
-def test_plain_http_in_a_private_network_is_public_with_plain_cookies(read: Read) -> None:
-    found = read(BOARD_PUBLIC_URL="http://192.168.0.5", BOARD_PROXY="192.168.0.1")
+def test_plain_http_in_a_private_network_is_public_with_plain_cookies(settings_for: SettingsFor) -> None:
+    found = settings_for(BOARD_PUBLIC_URL="http://192.168.0.5", BOARD_PROXY="192.168.0.1")
     assert "SESSION_COOKIE_SECURE" not in found and "SECURE_SSL_REDIRECT" not in found
     assert found["KAFKA_IS_FOR_STAFF"] and not found["FIRST_IS_STAFF"]
 
@@ -75,15 +83,16 @@ def test_plain_http_in_a_private_network_is_public_with_plain_cookies(read: Read
     ],
 )
 def test_trusted_proxies_follow_the_variables_and_close_the_console(
-    read: Read, variables: dict[str, str], proxies: list[str]
+    settings_for: SettingsFor, variables: dict[str, str], proxies: list[str]
 ) -> None:
-    found = read(**variables)
+    found = settings_for(**variables)
     assert (found["PROXIES"], found["CONSOLE_IS_PUBLIC"]) == (proxies, not proxies)
 
 
 @pytest.fixture
-def public(read: Read, settings: Any) -> None:
-    found = read(BOARD_PUBLIC_URL=URL)
+def public(settings_for: SettingsFor, settings: Any) -> None:
+    """Apply the settings of a site with a public URL."""
+    found = settings_for(BOARD_PUBLIC_URL=URL)
     for name in ("PUBLIC_URL", "CSRF_TRUSTED_ORIGINS", "PROXIES", "CONSOLE_IS_PUBLIC", "KAFKA_IS_FOR_STAFF"):
         setattr(settings, name, found[name])
 

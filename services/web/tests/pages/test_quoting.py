@@ -1,4 +1,8 @@
-"""Tests of quoting a comment in a reply."""
+"""Tests of quoting a comment in a reply.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client. `services` is an in-memory
+fake of the backend services, whose `article()` adds a post and `comment()` a comment.
+"""
 
 import re
 from html import unescape
@@ -7,6 +11,7 @@ from board_web.markup.markdown import render
 
 
 def quotation(visitor, comment):
+    """Follow the comment's "quote" link, and return the Markdown that the reply form is prefilled with."""
     page = visitor.get(f"/a/{comment['article_id']}")
     assert f'href="/c/{comment["id"]}/reply?quote"' in page.html
     return unescape(
@@ -20,6 +25,7 @@ def test_a_quotation_names_its_author_and_has_only_their_own_words(join, service
     html = render(f"{quotation(mina, comment)}my answer")
     quoted, _, own = html.partition("</blockquote>")
     assert re.search(rf'<a href="/c/{comment["id"]}"[^>]*>j_kim_</a>', quoted) and own.strip() == "<p>my answer</p>"
+    # The comment's own quotation ("asked") is dropped, and its @mina does not become a mention again.
     assert "&lt;b&gt; @mina" in quoted and "<li>two</li>" in quoted and "asked" not in html and "mention" not in html
 
 

@@ -1,4 +1,9 @@
-"""Tests of saved posts: a member's private list of bookmarks."""
+"""Tests of saved posts: a member's private list of bookmarks.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
+backend services, and `services.article()` adds a post (an "article" in code). A post with a `hidden_reason` is hidden by staff.
+"""
 
 import re
 from collections.abc import Callable
@@ -13,6 +18,7 @@ Join = Callable[..., Visitor]
 
 
 def save(visitor: Visitor, article_id: str, **fields: str) -> Page:
+    """Submit the post's save button. `saved="0"` unsaves the post, and the form on the /saved page also sends `before`."""
     return visitor.post(f"/a/{article_id}/save", form_at="/saved", **fields)
 
 
@@ -20,7 +26,7 @@ def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, service
     minji, jun, post = join("minji", language="en"), join("jun", language="en"), services.article(title="Keep me")["id"]
     assert [save(minji, post).location for _ in range(2)] == [f"/a/{post}#like"] * 2
     assert minji.get("/saved").text.count("Keep me") == 1 and "Unsave" in minji.get(f"/a/{post}").text
-    assert jun.get(f"/a/{post}/save").status == 303
+    assert jun.get(f"/a/{post}/save").status == 303  # A GET only redirects, and saves nothing.
     assert "Keep me" not in jun.get("/saved").text and "Unsave" not in jun.get(f"/a/{post}").text
     assert guest.get("/saved").location == "/login?next=%2Fsaved"
     assert save(minji, post, saved="0", before="").location == "/saved"
@@ -34,6 +40,7 @@ def test_unreadable_saved_post_is_listed_without_its_title(join: Join, services:
     hidden, deleted, _ = saved = [services.article(title="secret", writer_id=writer_id) for writer_id in (7, 7, pest.id)]
     for post in saved:
         save(minji, post["id"])
+    # Make the three posts unreadable: hide one, delete one, and block the author of the third.
     hidden["hidden_reason"] = "spam"
     services.now.deleted.add(services.now.articles.pop(deleted["id"])["id"])
     minji.post("/u/pest/block", form_at="/u/pest")
@@ -55,7 +62,7 @@ def test_saved_list_is_paginated_and_limited(join: Join, services: BoardServices
     first = minji.get("/saved")
     (older,) = re.findall('href="([^"]+)" rel="next"', first.html)
     assert re.findall(r"post\d", first.text + minji.get(older).text) == ["post2", "post1", "post0"]
-    save(minji, ids[0], saved="0")
+    save(minji, ids[0], saved="0")  # This empties the second page, which then redirects to the first.
     assert minji.get(older).location == "/saved" and minji.get("/saved?before=x").status == 404
 
 

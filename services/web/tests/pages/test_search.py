@@ -1,4 +1,10 @@
-"""Tests of the search page: the queries that it sends to a fake search service, and which results it shows to whom."""
+"""Tests of the search page: the queries that it sends to a fake search service, and which results it shows to whom.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+Pages are in Korean by default. `services` fakes the backend services: `services.found` is the response to every search, and
+`services.searched` lists the queries received. Services named in `services.down` answer 503, and `services.asked` lists the
+requests that they got.
+"""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -16,6 +22,7 @@ Join = Callable[..., Visitor]
 
 
 def hit(title: str = "제목", excerpt: str = "본문", marks: list[list[int]] | None = None, **given: Any) -> dict[str, Any]:
+    """Return one result of the search service. `marks` are the [start, end) ranges to highlight in the excerpt."""
     ids = {"article_id": "11", "comment_id": None, "board_id": "1", "writer_id": "7", "article_writer_id": "7"}
     texts = {"title": {"text": title, "marks": []}, "excerpt": {"text": excerpt, "marks": marks or []}}
     return ids | texts | {"created_at": "2026-03-01T00:00:00.000Z"} | given
@@ -31,7 +38,7 @@ def test_results_are_escaped_highlighted_and_linked(guest: Visitor, services: Bo
     services.found["next_cursor"] = "1-5-2"
     page = guest.get("/search?q=%22%3E서울&in=free")
     assert "😀<mark>&lt;b&gt;서울</mark>&lt;/b&gt;<mark>에서</mark>" in page.html and "<i>" not in page.html
-    assert 'href="/a/11"' in page.html and 'href="/c/12"' in page.html and "결과 2개" in page.text
+    assert 'href="/a/11"' in page.html and 'href="/c/12"' in page.html and "결과 2개" in page.text  # 결과 2개 is "2 results".
     assert 'value="&quot;&gt;서울"' in page.html and 'value="free" selected' in page.html
     assert 'in=free&amp;after=1-5-2" rel="next"' in page.html
 
@@ -97,6 +104,7 @@ def test_page_says_when_the_index_is_building_lagging_or_down(join: Join, servic
 
 def test_page_says_when_korean_particles_were_removed_from_the_query(guest: Visitor, services: BoardServices) -> None:
     services.found |= {"items": [hit()], "count": 1}
+    # "without particles": 서울을 is 서울 (Seoul) with the grammatical suffix 을.
     assert "조사를 뺀" not in guest.get("/search?q=서울을").text
     services.found |= {"query": "<i>서울", "without_particles": True, "next_cursor": "1-5-2-s"}
     html = guest.get("/search?q=<i>서울을").html
@@ -106,7 +114,8 @@ def test_page_says_when_korean_particles_were_removed_from_the_query(guest: Visi
 def test_a_partial_search_says_so_and_claims_no_total(guest: Visitor, services: BoardServices) -> None:
     services.found |= {"partial": True, "has_more": True, "next_cursor": "2-5-0"}
     page = guest.get("/search?q=a")
+    # "Only some posts were searched", and "in the searched range"
     assert "일부 글만 검색했습니다" in page.text and "검색한 범위에는" in page.text and 'after=2-5-0" rel="next"' in page.html
     services.found |= {"items": [hit()], "next_cursor": None}
     page = guest.get("/search?q=a&after=2-5-0")
-    assert "이 페이지의 결과 1개" in page.text and "일부 글만" not in page.text
+    assert "이 페이지의 결과 1개" in page.text and "일부 글만" not in page.text  # "1 result on this page"

@@ -1,4 +1,8 @@
-"""Checks that the translations are complete and compiled, and that no Korean particle directly follows a placeholder."""
+"""Checks that the translations are complete and compiled, and that no Korean particle directly follows a placeholder.
+
+A particle is a grammatical suffix whose spelling depends on the preceding word. `messages` is the management command that updates
+and compiles the gettext catalogs, and `messages.updated(language)` is the catalog with the texts now in the source.
+"""
 
 import re
 

@@ -1,4 +1,9 @@
-"""Tests of unusual text in forms and pages: overlong, decomposed (NFD), right-to-left, or with control characters."""
+"""Tests of unusual text in forms and pages: overlong, decomposed (NFD), right-to-left, or with control characters.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
+/b/free/new is the form for a new post. The console is the set of pages that show Kafka records.
+"""
 
 import re
 import unicodedata
@@ -15,7 +20,7 @@ Join = Callable[..., Visitor]
 @pytest.mark.parametrize(
     ("content", "error"),
     [("가" * 65_537, "At most 65536 characters"), ("a" + "\u0301\u0316" * 20_000, "At most 30 accents")],
-    ids=["characters", "marks"],
+    ids=["characters", "marks"],  # "marks" are combining accents, here stacked on one letter.
 )
 def test_text_beyond_a_limit_is_kept_and_not_previewed(join: Join, content: str, error: str) -> None:
     page = join("minji", language="en").post("/b/free/new", board="free", title="a", content=content, preview="1")
@@ -23,12 +28,14 @@ def test_text_beyond_a_limit_is_kept_and_not_previewed(join: Join, content: str,
 
 
 def test_decomposed_syllables_count_as_one_character(join: Join) -> None:
+    # 200 characters is the limit of a title, and NFD makes each syllable three code points.
     title = unicodedata.normalize("NFD", "한" * 200)
     assert join("minji").post("/b/free/new", board="free", title=title, content="글").status == 303
 
 
 def test_title_direction_is_isolated_and_bidi_overrides_are_removed(join: Join) -> None:
     minji = join("minji")
+    # An Arabic title with U+202E (right-to-left override). U+2068 and U+2069 isolate the direction of the text between them.
     address = minji.post("/b/free/new", board="free", title="مرحبا \u202eabc", content="글").location
     post, rows = minji.get(address).html, minji.get("/b/free").html
     assert "<title>\u2068مرحبا abc\u2069 · " in post and '<h1 dir="auto">مرحبا abc</h1>' in post

@@ -1,4 +1,10 @@
-"""The marks of posts that a member has not opened, in lists and in the sidebar."""
+"""Tests of how posts that a member has not opened are marked in lists, and counted for each board in the sidebar.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services, and `services.article()` adds a post (an "article" in code). Board 1 is
+"free", and board 2 is "questions". The `reading` fixture sets who may read which board. `unread.newest` is the cache of recent
+posts that the counts come from, and `visits.write()` flushes the buffer of opened posts to the database.
+"""
 
 import re
 from datetime import timedelta
@@ -12,11 +18,12 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 from private_reading import reading
 
-__all__ = ["reading"]
+__all__ = ["reading"]  # Keeps the imported fixture from being reported as unused.
 
 
 @pytest.fixture
 def mina(join, monkeypatch):
+    """A member who joined 30 days ago, because posts that are older than an account never count as unread."""
     monkeypatch.setattr(unread, "newest", unread.NewestPosts())
     visitor = join("mina", language="en")
     User.objects.filter(id=visitor.id).update(created_at=timezone.now() - timedelta(days=30))
@@ -25,12 +32,14 @@ def mina(join, monkeypatch):
 
 
 def counts(visitor):
+    """Return the sidebar's unread counts by board slug. Any page has the sidebar; /rules is a simple one."""
     unread.newest.load()
     links = re.findall(r'href="/b/(\w+)"[^>]*>(.*?)</a>', visitor.get("/rules").html)
     return {slug: int(found[1]) for slug, link in links if (found := re.search(r"Not read yet: </span>(\d+)", link))}
 
 
 def marked(visitor):
+    """Return the ids of the posts that the front page marks as unread."""
     return re.findall(r'<li data-article="(\d+)" class="unread"', visitor.get("/").html)
 
 
@@ -39,7 +48,7 @@ def test_a_post_is_unread_until_it_is_opened(mina, guest, services):
     assert (counts(mina), marked(mina)) == ({"free": 2, "questions": 1}, [third, second, first])
     assert marked(guest) == [] and 'class="unread"' not in guest.get("/rules").html
     mina.get(f"/a/{second}")
-    for _stored in (False, True):
+    for _stored in (False, True):  # First from the buffer, then from the database.
         assert (counts(mina), marked(mina)) == ({"free": 1, "questions": 1}, [third, first])
         visits.write()
 

@@ -1,4 +1,12 @@
-"""Tests of the export file of a member's data: who may fetch it, and when it is deleted. `test_writings` checks its content."""
+"""Tests of the export file of a member's data: who may fetch it, and when it is deleted. `test_writings` checks its content.
+
+A member requests the export on PAGE, a background task writes it, and FILE downloads it. A purge is the job that erases deleted
+content from all files. It calls `export_files.erase`, because an export may hold deleted texts.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns each one's retry
+delay, or None if it needs no retry.
+"""
 
 import json
 from collections.abc import Callable, Iterator
@@ -31,12 +39,14 @@ def directory(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def prepared(visitor: Visitor) -> Visitor:
+    """Request an export and run its task. Return the visitor."""
     assert visitor.post(PAGE).location == PAGE
     assert run_tasks() == [None]
     return visitor
 
 
 def name_in_file(visitor: Visitor) -> str | None:
+    """Download the visitor's export, and return the account name in it, or None if there is no file."""
     response = visitor.client.get(FILE)
     return json.loads(response.getvalue())["account"]["name"] if response.status_code == 200 else None
 
@@ -45,7 +55,7 @@ def test_export_is_written_once_and_only_its_owner_can_fetch_it(join: Join, gues
     minji, jun = join("민지"), join("jun")
     assert f'action="{PAGE}"' in minji.get("/settings").html
     assert minji.post(PAGE).location == minji.post(PAGE).location == PAGE
-    assert "준비하고 있습니다" in minji.get(PAGE).text and name_in_file(minji) is None
+    assert "준비하고 있습니다" in minji.get(PAGE).text and name_in_file(minji) is None  # "being prepared"
     assert run_tasks() == run_tasks(again=True) == [None]
     assert FILE in minji.get(PAGE).html and FILE not in jun.get(PAGE).html
     assert [name_in_file(visitor) for visitor in (minji, jun, guest)] == ["민지", None, None]
@@ -66,16 +76,17 @@ def test_export_is_deleted_after_a_day_by_a_purge_and_with_its_account(join: Joi
     minji = prepared(join("minji"))
     Export.objects.update(created_at=now() - export_files.RETENTION)
     assert name_in_file(minji) is None
-    retry_sweeper.RetrySweeper().sweep()
+    retry_sweeper.RetrySweeper().sweep()  # The periodic clean-up job.
     assert not Export.objects.exists() and not list(directory.iterdir())
 
     prepared(minji)
+    # A purge.
     export_files.erase(now() + export_files.RETENTION)
     assert name_in_file(minji) is None and not list(directory.iterdir())
 
     prepared(minji)
     leaving.account_delete(User.objects.get(), by=None)
-    export_files.remove_strays()
+    export_files.remove_strays()  # Deletes the files that have no database row.
     assert not list(directory.iterdir())
 
 
@@ -83,6 +94,7 @@ def test_export_is_written_again_if_a_purge_ran_meanwhile(join: Join, directory:
     minji = join("minji")
     minji.post(PAGE)
     with monkeypatch.context() as patch:
+        # A purge runs in the middle of the task.
         patch.setattr(export, "_of_notifications", lambda user: export_files.erase(now() + export_files.RETENTION) or {})
         assert run_tasks() == [None]
     assert name_in_file(minji) is None and not list(directory.iterdir())
@@ -99,12 +111,13 @@ def test_export_is_retried_after_an_outage_and_limited_in_size(join: Join, monke
         patch.setattr(writings, "comments", down)
         assert run_tasks()[0] is not None
     assert run_tasks(again=True) == [None] and name_in_file(minji) == "minji"
+    # An export that is too large is not stored. The page then offers the direct download.
     monkeypatch.setattr(export_files, "BYTES_MAX", 100)
     assert name_in_file(prepared(minji)) is None and 'action="/settings/data"' in minji.get(PAGE).html
 
 
 def test_after_a_restore_the_page_offers_a_new_file(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
-    next(directory.iterdir()).unlink()
+    next(directory.iterdir()).unlink()  # A restored backup has the export's row, but not its file.
     assert FILE not in minji.get(PAGE).html and name_in_file(minji) is None
     assert name_in_file(prepared(minji)) == "minji"

@@ -1,4 +1,8 @@
-"""Checks that the colours in HTML mail match the stylesheet's. The mail's content is tested with the plain text part."""
+"""Checks that the colours in HTML mail match the stylesheet's. The mail's content is tested with the plain text part.
+
+The stylesheet defines its colours as CSS variables ("tokens") in oklch(), while `mail_html` has hex copies of the light theme's.
+The accent is the site's main colour, which staff choose.
+"""
 
 import math
 import re
@@ -19,6 +23,7 @@ TO_RGB = (
 
 
 def hex_of(lightness: str, chroma: str, hue: str) -> str:
+    """Convert an OKLCH colour to #rrggbb."""
     angle = math.radians(float(hue))
     lab = float(lightness), float(chroma) * math.cos(angle), float(chroma) * math.sin(angle)
     lms = [sum(a * b for a, b in zip(row, lab, strict=True)) ** 3 for row in TO_LMS]
@@ -27,6 +32,7 @@ def hex_of(lightness: str, chroma: str, hue: str) -> str:
 
 
 def light(token: str) -> list[str]:
+    """Return the lightness and the chroma of a token in the light theme."""
     return re.search(rf"--{token}: light-dark\(oklch\((\S+ \S+)", TOKENS)[1].split()
 
 
@@ -37,5 +43,6 @@ def test_accent_colours_match_the_stylesheet() -> None:
 
 
 def test_avatar_colours_match_the_stylesheet() -> None:
+    """Each CSS class .cN gives an avatar a hue. The token "wash" is its background, and "ink" the colour of its initial."""
     hues = re.findall(r"\.(c\d) { --h: (\d+);", TOKENS)
     assert {name: (hex_of(*light("wash"), hue), hex_of(*light("ink"), hue)) for name, hue in hues} == mail_html.AVATARS

@@ -1,4 +1,13 @@
-"""Tests of the page on which staff configure the SMTP server. Each test starts a real SMTP server on this machine."""
+"""Tests of the page on which staff configure the SMTP server. Each test starts a real SMTP server on this machine.
+
+Saving the form sends a test message, and stores the settings only if the server accepts it. `MailServer` is the test's server: it
+records mails in `texts` (plain text) and `received` (raw), and tried logins in `passwords`; `refusals` maps an SMTP command to
+its error reply. `smtp._has_stored` caches whether settings are stored, so resetting it imitates another process. Stored settings
+are "paused" (unused) in a restored or copied site, so that a copy mails nobody.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`run_tasks()` stands in for the Celery worker.
+"""
 
 import logging
 import socket
@@ -15,7 +24,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.personal import mailer, server_form, smtp_replies, subscriptions
 from board_web.personal.mail_collector import make_mail_collector
-from board_web.personal.models import MailServer as Row
+from board_web.personal.models import MailServer as StoredServer
 from board_web.site.current import current
 from board_web.staff import system
 from django.db import connection
@@ -32,17 +41,21 @@ SECRET = "p@ss/word of mail"
 
 
 class Chair:
-    """A member of staff, and the server whose details they type."""
+    """The chair of a club, who is a member of staff, and the SMTP server whose details they type."""
 
     def __init__(self, visitor: Visitor, server: MailServer) -> None:
         self.visitor, self.server = visitor, server
 
     def save(self, **changed: Any) -> Page:
+        """Submit the form with valid values, except for `changed`.
+
+        `password` is the chair's own, and `off="1"` turns mail off.
+        """
         typed = {"host": "127.0.0.1", "port": self.server.port, "encryption": smtp.PLAIN, "sender": "Club <club@example.org>"}
         typed |= {"username": "club", "password_of_server": SECRET, "recipient": "chair@example.org", "password": PASSWORD}
         return self.visitor.post("/mod/mail", **typed | changed)
 
-    def resets(self) -> int:
+    def reset_mails(self) -> int:
         """Ask for a reset link, and return how many mails that brings."""
         before = len(self.server.texts)
         Visitor().post("/forgot", "/login", name_or_email="chair")
@@ -60,19 +73,19 @@ def chair(join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch) -> Iter
 
 
 def test_a_saved_server_sends_all_mail_until_it_is_turned_off(chair: Chair, guest: Visitor) -> None:
-    assert 'name="email"' not in guest.get("/signup").html and chair.resets() == 0
+    assert 'name="email"' not in guest.get("/signup").html and chair.reset_mails() == 0
     assert "has accepted the test message" in chair.visitor.get(chair.save().location).text
     assert "Mail works." in chair.server.texts[0] and smtp.is_tested() and 'name="email"' in guest.get("/signup").html
-    assert chair.resets() == 1 and all(b"From: Club <club@example.org>" in raw for raw in chair.server.received)
+    assert chair.reset_mails() == 1 and all(b"From: Club <club@example.org>" in raw for raw in chair.server.received)
     assert chair.save(off="1", password="wrong").status == 422 and smtp.is_configured()
     assert "Mail is turned off" in chair.visitor.get(chair.save(off="1", host="", password_of_server="").location).text
-    assert not Row.objects.exists() and not smtp.is_configured() and not smtp.is_tested() and chair.resets() == 0
+    assert not StoredServer.objects.exists() and not smtp.is_configured() and not smtp.is_tested() and chair.reset_mails() == 0
 
 
 def test_other_processes_find_the_saved_server_and_pages_do_not_query_it(
     chair: Chair, guest: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert make_mail_collector().is_standby()
+    assert make_mail_collector().is_standby()  # The worker that mails notifications idles while there is no server.
     chair.save()
     monkeypatch.setattr(smtp, "_has_stored", False)
     assert not make_mail_collector().is_standby() and smtp.is_configured()
@@ -83,7 +96,7 @@ def test_other_processes_find_the_saved_server_and_pages_do_not_query_it(
 
 def test_the_page_about_the_system_says_that_mail_is_paused(chair):
     chair.save()
-    subscriptions.skip_restored_mail()
+    subscriptions.skip_restored_mail()  # Runs after a backup is restored, and pauses the stored server.
     finding = system._mail()
     assert finding.state == "needs-attention" and finding.link[0].endswith("#mail")
 
@@ -111,7 +124,7 @@ def test_smtp_password_appears_in_no_page_log_or_table(chair: Chair, caplog: pyt
     chair.server.refusals["DATA"] = f"554 no mail with {SECRET}"
     pages += [chair.save(), Visitor().post("/mod/mail", "/login", host="kept.example.org", password_of_server=SECRET)]
     assert "554 no mail with …" in pages[-2].text and "kept.example.org" in pages[-1].html
-    kept = [*Row.objects.values(), *(bytes(row.value) for row in OutboxEvent.objects.all()), smtp.load(), caplog.text]
+    kept = [*StoredServer.objects.values(), *(bytes(row.value) for row in OutboxEvent.objects.all()), smtp.load(), caplog.text]
     assert SECRET not in str([kept, [page.html for page in pages]])
 
 
@@ -122,8 +135,9 @@ def test_stored_password_is_reused_only_for_the_same_server_and_user(chair: Chai
         for change in ({"port": other.port}, {"host": "localhost"}, {"username": "other"}, {"encryption": smtp.STARTTLS}):
             assert "Enter the mail password." in chair.save(password_of_server="", **change).text
         assert chair.save(password_of_server="", sender="new@example.org").status == 303
-        Row.objects.update(port=other.port)
-        chair.resets()
+        # The password must not follow a port that was changed in the database either.
+        StoredServer.objects.update(port=other.port)
+        chair.reset_mails()
     assert other.passwords == [] and chair.server.passwords == [SECRET, SECRET]
 
 
@@ -131,7 +145,7 @@ def test_change_requires_staff_and_their_own_password(chair: Chair, join: Callab
     assert Chair(join("member"), chair.server).save().status in (403, 404)
     for _ in range(limits.PER_NAME_AND_NETWORK):
         assert "The current password is incorrect." in chair.save(password="a guess").text
-    assert "Too many attempts." in chair.save().text and chair.server.passwords == [] and not Row.objects.exists()
+    assert "Too many attempts." in chair.save().text and chair.server.passwords == [] and not StoredServer.objects.exists()
 
 
 def test_number_of_test_messages_is_limited(chair: Chair, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -188,7 +202,7 @@ def test_an_untrusted_server_gets_no_password(
     with chair.server.up(encryption, tmp_path / "server.pem"):
         assert "certificate is not trusted" in chair.save(encryption=encryption).text and chair.server.passwords == []
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
-        assert chair.save(encryption=encryption).status == 303 and chair.resets() == 1
+        assert chair.save(encryption=encryption).status == 303 and chair.reset_mails() == 1
 
 
 @pytest.mark.parametrize("greeting", [b"220-wait\r\n", b"SSH-2.0-internal\r\n"], ids=["endless", "another program"])
@@ -224,10 +238,10 @@ def test_restored_or_copied_board_sends_no_mail_until_staff_resume_it(chair: Cha
         subscriptions.skip_restored_mail()
     else:
         setattr(settings, how, "http://localhost:18000" if how.endswith("URL") else "session_of_a_copy")
-    assert smtp.load() is None and not smtp.is_tested() and chair.resets() == 0
+    assert smtp.load() is None and not smtp.is_tested() and chair.reset_mails() == 0
     chair.visitor.post("/login", name="chair", password=PASSWORD)
     assert "Mail is paused" in chair.visitor.get("/mod/mail").text
-    assert chair.save(password_of_server="").status == 303 and chair.resets() == 1
+    assert chair.save(password_of_server="").status == 303 and chair.reset_mails() == 1
 
 
 def test_stored_password_is_unreadable_with_another_secret_key(chair: Chair, settings: Any) -> None:
@@ -248,7 +262,7 @@ def test_smtp_variables_override_the_stored_server_and_can_be_tested(
     assert "BOARD_SMTP_URL" in page.text and page.html.count(" disabled") == 5 and 'type="password"' not in page.html
     assert smtp.is_configured() and not smtp.is_tested()
     with given.up():
-        assert chair.save(password="", off="1").status == 303 and smtp.is_tested() and chair.resets() == 0
+        assert chair.save(password="", off="1").status == 303 and smtp.is_tested() and chair.reset_mails() == 0
     assert len(given.texts) == 2 and len(chair.server.texts) == 1 and smtp.stored().port == chair.server.port
 
 

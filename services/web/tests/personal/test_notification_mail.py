@@ -1,4 +1,14 @@
-"""Tests of notification mail, sent through a real SMTP server. The other services are fakes."""
+"""Tests of notification mail, sent through a real SMTP server. The other services are fakes.
+
+The notification service queues notifications, each with a `cause`: the key of what it is about, such as "comment:100". The mail
+collector fetches them, stores a `MailItem` for each (`due_at` is its next attempt), and enqueues a task. The task asks the
+service for a `selection` of what the member may still read, and mails that at once or in a daily digest.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns each one's retry
+delay, or None if it needs no retry. `MailServer` records mails in `texts` (plain text) and `received` (raw), and `refusals` maps
+an SMTP command to its error reply.
+"""
 
 import email
 import email.policy
@@ -39,7 +49,11 @@ SITE = "https://a-club-with-a-long-name.example.org"
 
 
 class Club(MailServer):
-    """A member and their inbox. The queue ignores acknowledgements, as if the worker always died before sending one."""
+    """A subscribing member, the SMTP server that gets their mail, and a fake of the notification service.
+
+    The fake's queue ignores acknowledgements, as if the worker always died before sending one. `unreadable` has the causes that
+    the member may no longer read, and `is_delayed` makes the service report that it lags.
+    """
 
     def __init__(self, member: Visitor) -> None:
         super().__init__()
@@ -48,6 +62,7 @@ class Club(MailServer):
         self.posts, self.comments, self.subjects = {}, {}, {}
 
     def notify(self, cause: str) -> None:
+        """Queue a notification and run the collector. An unknown cause gets a comment (댓글) on a post titled "<cause> 제목"."""
         if cause not in self.subjects:
             post = str(1000 + len(self.subjects))
             self.subjects[cause] = post, post
@@ -72,10 +87,12 @@ class Club(MailServer):
         return comment_id or ""
 
     def announce(self, post: str) -> None:
+        """Notify the member of a post as a notice from staff."""
         self.subjects[f"notice:{post}"] = post, None
         self.notify(f"notice:{post}")
 
     def selection(self, user: User, causes: list[str]) -> Any:
+        """Fake `service.selection`. Its titles and excerpts are "outdated", because mail must use the present texts instead."""
         items = []
         for cause in (entry["cause"] for entry in self.queue if entry["cause"] in set(causes) - self.unreadable):
             post, comment_id = self.subjects[cause]
@@ -94,6 +111,7 @@ class Club(MailServer):
         return [email.message_from_bytes(raw, policy=email.policy.default) for raw in self.received[-len(self.texts) :]]
 
     def new_mail(self) -> list[str]:
+        """Run the collector and all tasks, and return the texts of the mails that this sends."""
         self.texts.clear()
         make_mail_collector().run_once(threading.Event())
         run_tasks(again=True)
@@ -131,9 +149,11 @@ def test_mail_is_sent_once_and_only_to_a_confirmed_address(club: Club, guest: Vi
     guest.post(link)
     club.notify("first")
     (text,) = club.new_mail()
+    # "1 comment on a post you follow: first title"
     assert text.splitlines()[:4] == ["구독한 글에 댓글 1개: first 제목", "", "minji:", "  댓글"] and "early" not in text
     assert club.new_mail() == []
     club.notify("waiting")
+    # A new address drops the waiting mail, and needs a new confirmation.
     club.member.post("/settings/email", email="other@example.org", password=PASSWORD)
     assert club.confirmation_link() != link and guest.get(link).status == 410
     assert "minji@" not in str(Subscription.objects.values())
@@ -165,7 +185,7 @@ def test_a_digest_has_what_is_still_readable_in_the_morning(club: Club, monkeypa
     for cause in ("first", "second", "private"):
         club.notify(cause)
     club.unreadable.add("private")
-    monkeypatch.setattr(notification_mail, "now", lambda: noon + timedelta(hours=19))
+    monkeypatch.setattr(notification_mail, "now", lambda: noon + timedelta(hours=19))  # 07:00. The digest is due at 08:00.
     assert club.new_mail() == []
     monkeypatch.setattr(notification_mail, "now", lambda: noon + timedelta(hours=20))
     (text,) = club.new_mail()
@@ -186,7 +206,7 @@ def test_mail_waits_for_the_server_and_the_worker(club: Club, settings: Any) -> 
 def test_a_restore_and_a_suspension_drop_waiting_mail(club: Club) -> None:
     club.subscribe()
     club.notify("in the backup")
-    subscriptions.skip_restored_mail()
+    subscriptions.skip_restored_mail()  # Runs after a backup is restored.
     assert club.new_mail() == []
     club.notify("after the restore")
     assert len(club.new_mail()) == 1
@@ -196,6 +216,7 @@ def test_a_restore_and_a_suspension_drop_waiting_mail(club: Club) -> None:
 
 
 def warning() -> str | None:
+    """Run the collector, and return its health warning for the operator, if any."""
     collector = make_mail_collector()
     collector.run_once(threading.Event())
     return collector.warning()
@@ -215,6 +236,7 @@ def test_every_kind_of_mail_is_retried_after_the_server_rejects_the_sender(
 ) -> None:
     club.subscribe()
     applicant = User.objects.create(id=7, name="jun", folded_name="jun", email="j@example.org", is_waiting=True, created_at=now())
+    # A notification, a password reset, the approval of an account, and the confirmation of an address.
     for cause_mail in (
         lambda: club.notify("first"),
         lambda: guest.post("/forgot", name_or_email="minji"),
@@ -249,6 +271,7 @@ def test_rejected_mail_is_retried_with_backoff_and_delays_no_other(club: Club, r
     assert ["later" in text for text in club.new_mail()] == [True]
     waiting = MailItem.objects.exclude(due_at=None)
     first_pause = waiting.get().due_at - now()
+    # The pause grows with the item's age, and an item that is too old is given up.
     waiting.update(at=now() - timedelta(hours=1))
     assert club.retry() == [] and waiting.get().due_at - now() > 10 * first_pause
     waiting.update(at=now() - notification_mail.AGE_MAX - timedelta(seconds=1))
@@ -335,6 +358,7 @@ def test_korean_mail_passes_a_seven_bit_server_unchanged(club: Club, settings: A
     (message,) = club.messages()
     assert "가" * 2000 + "\n  .\n  끝 = 1" in text.replace("\r", "") and message["Subject"] == f"[board] {title}"
     assert str(make_header(decode_header(email.message_from_bytes(club.received[-1])["From"]))).startswith(sender)
+    # 998 bytes is SMTP's limit for a line.
     assert all(raw.isascii() and max(map(len, raw.splitlines())) <= 998 for raw in club.received)
 
 
@@ -357,6 +381,7 @@ def test_staff_are_notified_of_an_applicant_who_gets_one_approval_mail(
 
 @pytest.mark.parametrize("language", ["en", "ko"])
 def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeypatch: pytest.MonkeyPatch, language: str) -> None:
+    # Put markup, a header injection and right-to-left text into all that users control. Then cause four kinds of mail.
     markup = '<img src="x"><b>'
     monkeypatch.setattr(current, "site", current.site)
     Site.objects.update_or_create(id=1, defaults={"name": f"{markup}\r\nBcc: a@b.org\u202e", "accent": "rose"})
@@ -377,6 +402,7 @@ def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeyp
     for message in messages:
         plain, page = text_of(message), text_of(message, "html")
         assert message.get_content_type() == "multipart/alternative" and message["Bcc"] is None
+        # #9a3353 is the accent colour "rose".
         assert f'<html lang="{language}">' in page and "#9a3353" in page and "prefers-color-scheme: dark" in page
         assert html.escape(markup) in page and not re.search(
             r"<img|<b>|url\(|\u202e", page + message["Subject"].replace(markup, "")

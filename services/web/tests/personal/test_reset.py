@@ -1,4 +1,11 @@
-"""Tests of password reset links: made by staff, made by the operator, or mailed through a real SMTP server."""
+"""Tests of password reset links: made by staff, made by the operator, or mailed through a real SMTP server.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+Pages are in Korean by default. A request for a link stores a `ResetMail` row, and enqueues its task in the outbox table
+(`OutboxEvent`). `run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns
+each one's retry delay, or None if it needs no retry. `RetrySweeper` is the periodic job that enqueues lost tasks again. A used,
+expired or invalid link redirects to /reset/ended.
+"""
 
 import email
 import email.policy
@@ -36,7 +43,7 @@ from web_tasks import run_tasks
 
 Join = Callable[..., Visitor]
 SITE = "https://board.example.org"
-NEW = "a quite different one"
+NEW_PASSWORD = "a quite different one"
 SMTP_PASSWORD = "p@ss/word"
 
 
@@ -46,17 +53,20 @@ def _public(settings: Any) -> None:
 
 
 def path_in(text: str) -> str:
+    """Return the path of the only reset link in a text."""
     (found,) = re.findall(rf"{SITE}(/reset\?key=[\w-]+)", text)
     return str(found)
 
 
 def link_of(name: str) -> str:
+    """Make a reset link with the operator's management command."""
     output = StringIO()
     call_command("reset_link", name, stdout=output)
     return path_in(output.getvalue())
 
 
-def use(link: str, password: str = NEW) -> Page:
+def use_link(link: str, password: str = NEW_PASSWORD) -> Page:
+    """Open a link in a new browser, and set the password if the link is valid. Return the last response."""
     visitor = Visitor()
     opened = visitor.get(link)
     return visitor.post("/reset", new_password=password) if opened.location == "/reset" else opened
@@ -72,31 +82,31 @@ def test_link_works_once_and_resets_sessions_tokens_and_login_limits(join: Join,
     for _ in range(limits.PER_NAME_AND_NETWORK):
         limits.begin_log_in("민지", "127.0.0.1")
     assert not can_log_in("민지", PASSWORD)
-    assert use(link, "password").status == 422
-    assert use(f"{link}.").location == "/reset/done"
-    assert can_log_in("민지", NEW) and not can_log_in("민지", PASSWORD)
+    assert use_link(link, "password").status == 422  # Too weak a password.
+    assert use_link(f"{link}.").location == "/reset/done"  # A full stop that was copied with the link does no harm.
+    assert can_log_in("민지", NEW_PASSWORD) and not can_log_in("민지", PASSWORD)
     assert minji.get("/settings/email").status == 302
-    assert Revocation.objects.get().user_id == int(minji.id)
-    assert use(link).location == use(other_link).location == "/reset/ended"
-    assert "/reset" in caplog.text and link.rpartition("-")[2] not in caplog.text
+    assert Revocation.objects.get().user_id == int(minji.id)  # The account's API tokens are revoked.
+    assert use_link(link).location == use_link(other_link).location == "/reset/ended"
+    assert "/reset" in caplog.text and link.rpartition("-")[2] not in caplog.text  # The link's secret is not logged.
 
 
 def test_a_link_works_in_a_browser_whose_session_has_ended(join: Join) -> None:
     minji = join("minji")
-    assert use(link_of("minji"), "chosen by a thief").location == "/reset/done"
+    assert use_link(link_of("minji"), "chosen by a thief").location == "/reset/done"
     assert minji.get(link_of("minji")).location == "/reset"
-    assert minji.post("/reset", new_password=NEW).location == "/reset/done"
+    assert minji.post("/reset", new_password=NEW_PASSWORD).location == "/reset/done"
 
 
 def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     minji, jun = join("minji"), join("jun")
     link = link_of("minji")
     for wrong in (link[:-1], link.replace(minji.id, jun.id), "/reset?key=", "/reset?key=1-%00-한", f"/reset?key={'9' * 30}-a-b"):
-        assert use(wrong).location == "/reset/ended"
+        assert use_link(wrong).location == "/reset/ended"
     assert Visitor().get("/reset").location == "/reset/ended"
     began = resetting.Tokens()._now()
     monkeypatch.setattr(resetting.Tokens, "_now", lambda _: began + timedelta(hours=24, seconds=2))
-    assert use(link).location == "/reset/ended"
+    assert use_link(link).location == "/reset/ended"
     with pytest.raises(CommandError, match="nobody has signed up as 'minjy'"):
         link_of("minjy")
 
@@ -121,25 +131,25 @@ def test_staff_can_make_links_for_members_but_not_for_other_staff(join: Join) ->
     join("tom", is_staff=True)
     assert minji.post("/mod/reset/minji").status == olga.post("/mod/reset/tom").status == 403
     assert olga.get("/mod/reset/nobody").status == 404
-    assert "?key=" not in olga.get("/mod/reset/minji").html and not Decision.objects.exists()
+    assert "?key=" not in olga.get("/mod/reset/minji").html and not Decision.objects.exists()  # `Decision` is the moderation log.
     page = olga.post("/mod/reset/minji")
     assert "no-store" in page.response["Cache-Control"]
     assert list(Decision.objects.values_list("action", "subject_id", "staff_id")) == [("reset_link", int(minji.id), int(olga.id))]
     assert Visitor().get(path_in(page.html)).location == "/reset"
     standing.set_staff(User.objects.get(name="minji"), True, by=None)
-    assert use(path_in(page.html)).location == "/reset/ended"
+    assert use_link(path_in(page.html)).location == "/reset/ended"
 
 
 def test_a_new_password_lifts_no_suspension(join: Join) -> None:
     join("minji")
     standing.suspend(User.objects.get(), by=None, reason="광고")
-    assert use(link_of("minji")).location == "/reset/done"
-    assert User.objects.get().check_password(NEW) and not can_log_in("minji", NEW)
+    assert use_link(link_of("minji")).location == "/reset/done"
+    assert User.objects.get().check_password(NEW_PASSWORD) and not can_log_in("minji", NEW_PASSWORD)
 
 
 def test_without_a_mail_server_people_are_sent_to_the_staff(guest: Visitor) -> None:
     assert 'href="/forgot"' in guest.get("/login").html
-    assert "운영진에게 요청하면" in guest.get("/forgot").text
+    assert "운영진에게 요청하면" in guest.get("/forgot").text  # "If you ask the staff"
     assert 'name="email"' not in guest.get("/signup").html
 
 
@@ -163,6 +173,7 @@ class Mailbox:
         return "250 OK"
 
     def take(self) -> list[Any]:
+        """Run the new tasks, and return the mails received since the last call."""
         run_tasks()
         found, self.received = self.received, []
         return found
@@ -170,6 +181,8 @@ class Mailbox:
 
 @pytest.fixture
 def configure(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
+    """Return a function that sets the SMTP server's URL."""
+
     def configure(url: str) -> None:
         monkeypatch.setenv("BOARD_SMTP_URL", url)
         settings.SMTP = smtp.server()
@@ -196,11 +209,12 @@ def mailbox(configure: Callable[[str], None]) -> Iterator[Mailbox]:
 
 
 def longer_ago_than(limit):
-    """`now()` has whole milliseconds, so it may return the same time again when the limit is checked."""
+    """Return a time just over `limit` ago. Without the extra millisecond, `now()` might not have advanced by the check."""
     return now() - limit - timedelta(milliseconds=1)
 
 
-def ask(text: str, language: str = "ko") -> Page:
+def request_reset(text: str, language: str = "ko") -> Page:
+    """Submit the "forgot password" form with a name or an e-mail address."""
     visitor = Visitor(language)
     visitor.client.defaults["HTTP_HOST"] = "localhost"
     return visitor.post("/forgot", name_or_email=text)
@@ -212,13 +226,13 @@ def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visit
     assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
     assert not any(b"example.org" in bytes(row.value) for row in OutboxEvent.objects.all())
     assert "example.org" not in Visitor().get("/u/민지").html.replace(SITE, "")
-    ask("minji@EXAMPLE.org", "en")
-    ask("민지")
+    request_reset("minji@EXAMPLE.org", "en")
+    request_reset("민지")
     english, korean = mailbox.take()
     assert (english["Subject"], korean["Subject"]) == ("[board] A new password for 민지", "[board] 민지 님의 비밀번호 재설정")
     assert (korean["From"], korean["To"]) == ("독서 모임 <board@example.org>", "Minji@example.org")
-    assert "한 번만" in text_of(korean)
-    assert use(path_in(text_of(korean))).location == "/reset/done" and can_log_in("민지", NEW)
+    assert "한 번만" in text_of(korean)  # "only once"
+    assert use_link(path_in(text_of(korean))).location == "/reset/done" and can_log_in("민지", NEW_PASSWORD)
 
 
 @pytest.mark.parametrize(
@@ -233,7 +247,7 @@ def test_a_mail_names_the_board(
     settings.PUBLIC_URL = url
     Site.objects.create(name="토요 등산 모임 서울 북부 산 사람들")
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
-    ask("minji")
+    request_reset("minji")
     (message,) = mailbox.take()
     assert message["Subject"] == "[토요 등산 모임 서울 북부 산 사람들] minji 님의 비밀번호 재설정"
     assert mailbox.greeting == host and message["Message-ID"].endswith(f"@{host}>")
@@ -246,13 +260,13 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     assert User.objects.get().email == ""
     assert minji.post("/settings/email", email="a@example.org", password=PASSWORD).status == 303
     assert "a@example.org" in minji.get("/settings").text
-    ask("minji")
+    request_reset("minji")
     (message,) = mailbox.take()
     assert minji.post("/settings/email", email="", password=PASSWORD).status == 303
-    ask("minji")
+    request_reset("minji")
     events = [bytes(row.value) for row in OutboxEvent.objects.exclude(topic=tasks.QUEUE).order_by("id")]
     assert b"user.updated" in events[-1] and not any(b"example.org" in event for event in events)
-    assert mailbox.take() == [] and use(path_in(text_of(message))).location == "/reset/ended"
+    assert mailbox.take() == [] and use_link(path_in(text_of(message))).location == "/reset/ended"
 
 
 @pytest.mark.full
@@ -264,9 +278,9 @@ def test_response_does_not_reveal_whether_an_account_exists_and_mail_is_rate_lim
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
     join("jun")
     typed = ("minji", "jun", "nobody", "nobody@example.org", "minji@example.org", "MINJI")
-    assert {ask(text).location for text in typed} == {"/forgot/sent"}
+    assert {request_reset(text).location for text in typed} == {"/forgot/sent"}
     assert len(mailbox.take()) == 2
-    assert "시도" in ask("nobody").text
+    assert "시도" in request_reset("nobody").text  # "attempts", as in "too many attempts"
 
 
 def test_response_does_not_wait_for_a_silent_smtp_server(
@@ -275,11 +289,11 @@ def test_response_does_not_wait_for_a_silent_smtp_server(
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
     with socket.create_server(("127.0.0.1", 0)) as silent:
         configure(f"smtp://127.0.0.1:{silent.getsockname()[1]}")
-        assert ask("minji").location == "/forgot/sent"
+        assert request_reset("minji").location == "/forgot/sent"
         with ThreadPoolExecutor(1) as worker:
             attempts = worker.submit(lambda: (run_tasks(), connection.close())[0])
             with silent.accept()[0]:
-                assert ask("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
+                assert request_reset("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
     assert attempts.result()[0] is not None
     assert "was not sent through BOARD_SMTP_URL" in caplog.text and "minji" not in caplog.text
 
@@ -292,7 +306,7 @@ def test_every_request_enqueues_the_same_task_and_stores_nothing_that_was_typed(
     give_address(join("minji"), "minji@example.org")
     OutboxEvent.objects.all().delete()
     for typed in ("minji", "minji@example.org", "nobody", "nobody@example.org"):
-        ask(typed)
+        request_reset(typed)
     values = [bytes(row.value) for row in OutboxEvent.objects.all()]
     assert values == [b'{"task": "board_web.tasks.send_reset_mail", "arguments": []}'] * 4
     assert not re.search("minji|nobody", str(list(ResetMail.objects.values())))
@@ -302,7 +316,7 @@ def test_every_request_enqueues_the_same_task_and_stores_nothing_that_was_typed(
 def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     mailbox.refusals["minji@example.org"] = "451 try again later"
-    ask("minji")
+    request_reset("minji")
     pauses = []
     for minutes in (0, 1, 2, 4, 8, 16, 600):
         ResetMail.objects.update(created_at=now() - timedelta(minutes=minutes))
@@ -311,7 +325,7 @@ def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, m
     mailbox.refusals.clear()
     assert run_tasks(again=True) == run_tasks(again=True) == [None]
     (message,) = mailbox.take()
-    assert use(path_in(text_of(message))).location == "/reset/done"
+    assert use_link(path_in(text_of(message))).location == "/reset/done"
 
 
 @pytest.mark.full
@@ -319,7 +333,7 @@ def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(jo
     for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
         give_address(join(name), f"{name}@example.org")
         mailbox.refusals[f"{name}@example.org"] = answer
-        ask(name)
+        request_reset(name)
     assert [pause is not None for pause in run_tasks()] == [False, True, True]
     mailbox.refusals.clear()
     leaving.account_delete(User.objects.get(name="leaver"), by=None)
@@ -331,25 +345,25 @@ def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(jo
 
 def test_lost_task_is_enqueued_again_and_a_duplicate_sends_nothing(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
-    ask("minji")
-    tender, enqueued = retry_sweeper.RetrySweeper(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
+    request_reset("minji")
+    sweeper, enqueued = retry_sweeper.RetrySweeper(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
     overdue = longer_ago_than(retry_sweeper.OVERDUE)
     ResetMail.objects.update(created_at=overdue, due_at=overdue)
     OutboxEvent.objects.update(created_at=overdue)
-    tender.sweep()
-    assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
+    sweeper.sweep()
+    assert enqueued.count() == 1 and "1 reset mails are late" in str(sweeper.warning())
     # An event that Kafka refuses stays unsent.
     enqueued.update(sent_at=now())
     assert OutboxEvent.objects.filter(sent_at=None).exists()
-    tender.sweep()
+    sweeper.sweep()
     assert enqueued.count() == 2
-    tasks.renew_lost()
+    tasks.renew_lost()  # Enqueues the unfinished tasks once more.
     assert run_tasks(again=True) == [None] * 3 and len(mailbox.take()) == 1
 
 
 def test_a_program_without_a_worker_can_wait_for_its_mails(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
-    ask("minji")
+    request_reset("minji")
     mail.sender.waiting.join()
     assert len(mailbox.received) == 1 and len(mailbox.take()) == 1
 
@@ -357,7 +371,7 @@ def test_a_program_without_a_worker_can_wait_for_its_mails(join: Join, mailbox: 
 @pytest.mark.usefixtures("guest")
 def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mail, "WAITING_MAX", 2)
-    assert {ask("nobody").location for _ in range(3)} == {"/forgot/sent"}
+    assert {request_reset("nobody").location for _ in range(3)} == {"/forgot/sent"}
     assert len(run_tasks()) == 2
 
 
@@ -380,7 +394,7 @@ def test_smtp_password_is_sent_only_to_a_trusted_server_and_never_logged(
 
         def mails_with(password: str) -> int:
             configure(f"{scheme}://me@example.org:{password}@127.0.0.1:{port}")
-            ask("minji")
+            request_reset("minji")
             return len(mailbox.take())
 
         assert mails_with("p%40ss%2Fword") == 0 and not tried and "CERTIFICATE_VERIFY_FAILED" in caplog.text

@@ -1,4 +1,8 @@
-"""Tests of how SMTP errors are classified (the recipient's fault or not), and how they are redacted for the operator."""
+"""Tests of how SMTP errors are classified (the recipient's fault or not), and how they are redacted for the operator.
+
+Mail that fails because of its recipient (an unknown address, a full mailbox) needs no action by the site's operator. Other
+refusals do, such as a blocked sender.
+"""
 
 import base64
 import smtplib
@@ -8,6 +12,7 @@ from board_web.personal import smtp_replies
 
 
 def refusal(command: str, reply: str) -> Exception:
+    """Return the exception that smtplib raises when a server answers this SMTP command with this reply."""
     code, text = int(reply[:3]), reply[4:].encode()
     if command == "RCPT":
         return smtplib.SMTPRecipientsRefused({"mina@example.org": (code, text)})
@@ -51,7 +56,7 @@ def test_other_refusals_do_not_concern_the_recipient(command: str, reply: str) -
 
 
 def test_description_of_a_reply_has_no_address_password_or_control_character() -> None:
-    sent = base64.b64encode(b"\0me\0hunter2").decode()
+    sent = base64.b64encode(b"\0me\0hunter2").decode()  # The credentials as AUTH PLAIN sends them, which a server may echo.
     error = refusal("RCPT", f"554 <mina@example.org>:\n\x1bdenied hunter2 {sent} {'x' * 1000}")
     described = smtp_replies.describe(error, "me", "hunter2")
     assert described.startswith("the server answered 554 <…>: denied … … xxx") and len(described) < 400

@@ -1,4 +1,12 @@
-"""Tests of exporting and erasing what a member wrote, with the real article and comment services as processes."""
+"""Tests of exporting and erasing what a member wrote, with the real article and comment services as processes.
+
+Deleting an account leaves a `Departure` row, from which `AccountEraser` removes the member's posts, comments and likes in
+repeated rounds (`due_at` is the next one). A post on which others have commented stays, emptied, so that their thread survives.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client. `ask(method, url, user=...)`
+calls a service's REST API, and `server` is a real Valkey. `services` is a fake of the services, used here only to simulate an
+outage. Korean test data: 민지 is minji, 댓글 "comment", 본문 "body", 광고 "advertising".
+"""
 
 import json
 import os
@@ -33,7 +41,7 @@ Json = dict[str, Any]
 
 
 @pytest.fixture(scope="module")
-def origins(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> Iterator[dict[str, str]]:
+def service_urls(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> Iterator[dict[str, str]]:
     """Start the article and comment services, and yield their URLs by the name of the setting."""
     directory, urls = tmp_path_factory.mktemp("origins"), {"VALKEY_URL": server.url}
     with ExitStack() as stack:
@@ -67,24 +75,28 @@ class Story:
         self.ids[text] = ask("POST", self.comments, user=user, body=body).body["id"]
 
     def put(self, user: User, title: str, what: str) -> None:
+        """PUT a sub-resource of a post, in order to like, hide, pin or lock it."""
         ask("PUT", f"{self.articles}/{self.ids[title]}/{what}", user=user, body={"reason": "광고"})
 
     def left_of_minji(self) -> dict[str, list[Json]]:
+        """Return the posts, comments and likes of minji that the services still have."""
         lists = {"posts": writings.articles, "comments": writings.comments, "likes": writings.likes}
         return {name: [item for page in pages(self.ghost()) for item in page] for name, pages in lists.items()}
 
     def ghost(self) -> User:
+        """Return an unsaved user with minji's id, whose tokens work even after the account is deleted."""
         return User(id=self.minji.id, name="-", token_generation=revoking.generation_of(self.minji.id))
 
 
 @pytest.fixture
-def story(join: Callable[..., Visitor], origins: dict[str, str], settings: Any, monkeypatch: pytest.MonkeyPatch) -> Story:
+def story(join: Callable[..., Visitor], service_urls: dict[str, str], settings: Any, monkeypatch: pytest.MonkeyPatch) -> Story:
+    """Write minji's and jun's posts, each titled after its case ("monologue" has only its author's comment). olga is staff."""
     monkeypatch.setattr(writings, "ARTICLES_PAGE", 2)
     monkeypatch.setattr(writings, "PAGE", 2)
     token_for = keys.token_for
     monkeypatch.setattr(keys, "token_for", lambda user, lifetime: token_for(user, lifetime, is_limited=False))
     visitors = join("민지"), join("jun"), join("olga", is_staff=True)
-    for name, url in origins.items():
+    for name, url in service_urls.items():
         setattr(settings, name, url)
     minji, jun, olga = (User.objects.get(id=visitor.id) for visitor in visitors)
     made = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
@@ -136,6 +148,7 @@ def test_download_is_complete_or_fails_with_503(story: Story, services: BoardSer
     assert Visitor().get("/v1/accounts/me/data").status == 401
 
     settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
+    # With the comment service down, downloads fail until the rate limit is reached. Two downloads are used up above.
     statuses = [download(story.visitor).status_code for _ in range(limits.DOWNLOADS_PER_ACCOUNT - 1)]
     assert statuses == [503] * (limits.DOWNLOADS_PER_ACCOUNT - 2) + [429]
 
@@ -152,10 +165,10 @@ class StopsAfter(threading.Event):
         return self._steps <= 0
 
 
-def clear(clearer: account_eraser.AccountEraser, stop: threading.Event | None = None) -> Departure:
+def erase_round(eraser: account_eraser.AccountEraser, stop: threading.Event | None = None) -> Departure:
     """Run the next round of erasure now, and return the account's `Departure` row."""
     Departure.objects.update(due_at=now())
-    clearer.erase_due(stop or threading.Event())
+    eraser.erase_due(stop or threading.Event())
     return Departure.objects.get()
 
 
@@ -164,10 +177,10 @@ def test_a_clock_that_was_set_back_postpones_no_erasure(
     story: Story, monkeypatch: pytest.MonkeyPatch, left_days_ago: int
 ) -> None:
     leaving.account_delete(story.minji, by=story.minji)
-    before_the_step = now() + timedelta(days=5)
-    Departure.objects.update(left_at=before_the_step - timedelta(days=left_days_ago), due_at=before_the_step)
+    wrong_future_time = now() + timedelta(days=5)
+    Departure.objects.update(left_at=wrong_future_time - timedelta(days=left_days_ago), due_at=wrong_future_time)
     monkeypatch.setattr(erasing, "WAIT_SECONDS", 0.0)
-    with pytest.raises(NotErased):
+    with pytest.raises(NotErased):  # The erasure is still pending.
         erasing.wait_for_departures(now())
     account_eraser.AccountEraser().erase_due(threading.Event())
     erasing.wait_for_departures(now())
@@ -179,12 +192,13 @@ def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
 ) -> None:
     leaving.account_delete(story.minji, by=story.minji)
     Departure.objects.update(left_at=now() - 2 * account_eraser.WARN_AFTER)
-    clearer, comment_url = account_eraser.AccountEraser(), settings.COMMENT_URL
+    eraser, comment_url = account_eraser.AccountEraser(), settings.COMMENT_URL
     settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
-    assert not clear(clearer).is_done and f"user {story.minji.id}" in str(clearer.warning())
+    assert not erase_round(eraser).is_done and f"user {story.minji.id}" in str(eraser.warning())
+    # The first round failed because the comment service was down. The second is interrupted, and the third completes.
     settings.COMMENT_URL = comment_url
-    assert not clear(clearer, StopsAfter(2)).is_done and len(story.left_of_minji()["posts"]) == 4
-    assert clear(clearer).is_done and clearer.warning() is None
+    assert not erase_round(eraser, StopsAfter(2)).is_done and len(story.left_of_minji()["posts"]) == 4
+    assert erase_round(eraser).is_done and eraser.warning() is None
 
     left = story.left_of_minji()
     assert [(post["id"], post["title"], post["content"], post["pinned"], post["hidden_reason"]) for post in left["posts"]] == [
@@ -198,17 +212,18 @@ def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
         assert [comment["content"] for comment in thread] == texts
     assert Session.objects.count() == 2 and not Decision.objects.exists()
 
-    # A request that was on its way. The later rounds find it, and change nothing else.
+    # A post whose request was still in flight during the deletion. A later round erases it, and changes nothing else.
     story.post(story.ghost(), "late")
-    assert clear(clearer).due_at is not None and story.left_of_minji() == left
+    assert erase_round(eraser).due_at is not None and story.left_of_minji() == left
+    # The rounds end once no token of the account can be valid any more.
     Departure.objects.update(left_at=now() - revoking.LIFETIME_MAX - timedelta(seconds=1))
-    assert clear(clearer).due_at is None
+    assert erase_round(eraser).due_at is None
 
 
 def test_a_post_whose_only_comment_of_another_is_hidden_stays(story: Story) -> None:
     ask("PUT", f"{story.comments}/{story.ids['about discussed']}/hidden", user=story.olga, body={"reason": "spam"})
     leaving.account_delete(story.minji, by=story.minji)
-    assert clear(account_eraser.AccountEraser()).is_done
+    assert erase_round(account_eraser.AccountEraser()).is_done
     assert story.ids["discussed"] in [post["id"] for post in story.left_of_minji()["posts"]]
 
 
@@ -220,7 +235,7 @@ def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: St
         for title in ("alone", "monologue", "discussed", "hidden"):
             ask("PUT", f"{story.articles}/{story.ids[title]}/board", user=story.olga, body={"board_id": closed})
         leaving.account_delete(story.minji, by=story.minji)
-        assert clear(account_eraser.AccountEraser()).is_done
+        assert erase_round(account_eraser.AccountEraser()).is_done
         left = {post["id"] for post in story.left_of_minji()["posts"]}
         assert left == {story.ids["discussed"], story.ids["hidden and discussed"]}
     finally:

@@ -1,4 +1,12 @@
-"""Tests of attachments through the pages and the REST API: their names, who may download them, and when they are deleted."""
+"""Tests of attachments through the pages and the REST API: their names, who may download them, and when they are deleted.
+
+An attachment is a non-image file. It is stored like a picture, and a post links to it in Markdown; an `Address` is its URL.
+`removing.sweep()` is the hourly clean-up. A purge is the job that erases deleted content from all files. It calls
+`removing.erase_unused()`.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
+"""
 
 import base64
 import json
@@ -30,7 +38,7 @@ from django.test import Client
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now
 
-PDF, NAME = b"%PDF-1.7\n" + bytes(30_000), "3월 회의록(최종).PDF"
+PDF, NAME = b"%PDF-1.7\n" + bytes(30_000), "3월 회의록(최종).PDF"  # "March minutes (final).PDF"
 
 
 @pytest.fixture
@@ -41,6 +49,7 @@ def mina(join: Callable[..., Visitor], settings: Any, tmp_path: Path) -> Visitor
 
 @pytest.fixture
 def api(mina: Visitor) -> Client:
+    """A REST client with mina's token."""
     return Client(headers={"Authorization": f"Bearer {keys.token_for(User.objects.get(id=mina.id), timedelta(minutes=5))}"})
 
 
@@ -49,6 +58,7 @@ def upload(api: Client, name: str = NAME, data: bytes = PDF, **headers: str) -> 
 
 
 def stored() -> list[str]:
+    """Return the URL paths of all files in the storage."""
     return [f"/files/{Path(name).name}" for name in operations.walk(default_storage)]
 
 
@@ -66,7 +76,7 @@ def test_file_with_a_decomposed_name_is_downloadable_by_the_readers_of_its_post(
     assert (response["Cache-Control"], response["X-Content-Type-Options"]) == ("private, no-cache", "nosniff")
     assert guest.client.get(path.replace(".pdf", ".txt")).status_code == 404
     (article,) = services.now.articles.values()
-    article["hidden_reason"] = "spam"
+    article["hidden_reason"] = "spam"  # Staff hide the post.
     assert guest.client.get(path, headers={"If-None-Match": response["ETag"]}).status_code == 404
 
 
@@ -80,7 +90,7 @@ def test_every_type_is_found_in_texts_and_in_the_storage() -> None:
         address = Address("a" * 24, NO_SIZE, extension)
         text = address.markdown(f"]회비_최종_.{extension}")
         assert list(find(text)) == [address] and f'href="{address.path}"' in render(text)
-        assert names.is_ours(f"pictures/7/{address.id}.{extension}")
+        assert names.is_ours(f"pictures/7/{address.id}.{extension}")  # The storage's clean-up recognizes the name as an upload's.
 
 
 def test_names_lose_directories_and_controls_but_keep_their_extension() -> None:
@@ -89,7 +99,7 @@ def test_names_lose_directories_and_controls_but_keep_their_extension() -> None:
 
 
 def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
-    """Normalizing all of it would sort the marks below before those above."""
+    """Unicode normalization of the whole name would sort the accents below (U+0316) before those above (U+0301)."""
     assert file_names.clean("x" + "\u0301" * 5000 + "\u0316" * 5000 + ".pdf") == "x" + "\u0301" * 250 + ".pdf"
 
 
@@ -109,6 +119,7 @@ def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor,
         for text in (from_form, from_editor["markdown"], from_api["markdown"]):
             ((path, label),) = re.findall('<a href="(.*?)".*?>(.*?)</a>', render(text))
             response = mina.client.get(path)
+            # No @name in a file name counts as a mention.
             assert response.getvalue() == PDF and unescape(label) == name and not words_in(text)
             assert unquote(response["Content-Disposition"].removeprefix("attachment; filename*=utf-8''")) == name
 
@@ -156,6 +167,6 @@ def test_files_are_exported_and_erased_with_the_account(api: Client, mina: Visit
     assert exported["pictures"] == []
     user = User.objects.get(id=mina.id)
     leaving.account_delete(user, by=user)
-    services.down |= {"article", "comment"}
+    services.down |= {"article", "comment"}  # The files are erased even while these services are down.
     account_eraser.AccountEraser().erase_due(threading.Event())
     assert not stored()

@@ -1,4 +1,13 @@
-"""Pictures and exports in a bucket of a real MinIO or rclone: erasure, foreign objects, failures and moves."""
+"""Tests of storing pictures and data exports in an S3 bucket of a real MinIO or rclone: erasure, failures and moves.
+
+A purge is the job that erases deleted content from all files. It calls `removing.erase_unused` and `export_files.erase`, which
+must also delete old object versions, but no "foreign" objects, which the site did not write. `minio.keys(bucket)` lists every key
+that has a version or a delete marker left. `operations.probe` writes, reads and deletes a test file, and the `uploads` command
+manages the storage.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`photo()` is a test JPEG, and `shows_scene()` checks that an image shows it.
+"""
 
 import json
 import socket
@@ -29,16 +38,17 @@ from servicekit.upkeep.erasing.waiting import NotErased
 from tinykraft.testing.ports import free_ports
 
 pytestmark = pytest.mark.full
-NAME = f"pictures/7/{'a' * 24}-64x48.jpg"
+NAME = f"pictures/7/{'a' * 24}-64x48.jpg"  # A valid storage name: pictures/OWNER/ID-SIZE.jpg
 
 
-def use(settings: Any, bucket: str) -> None:
+def use_bucket(settings: Any, bucket: str) -> None:
+    """Make the prefix b/ of this bucket the default storage."""
     settings.STORAGES = settings.STORAGES | {"default": locations.bucket_settings(f"s3://{bucket}/b")}
 
 
 @pytest.fixture
 def bucket(minio: Minio, settings: Any) -> str:
-    use(settings, name := minio.new_bucket(versioned=True))
+    use_bucket(settings, name := minio.new_bucket(versioned=True))
     return name
 
 
@@ -47,7 +57,7 @@ def mina(join: Callable[..., Visitor]) -> Visitor:
     return join("mina", language="en")
 
 
-def add(visitor: Visitor) -> Picture:
+def add_picture(visitor: Visitor) -> Picture:
     with tempfile.TemporaryFile(buffering=0) as file:
         size = file.write(photo())
         file.seek(0)
@@ -70,7 +80,7 @@ def test_missing_s3_extra_is_reported_with_the_install_command(monkeypatch: pyte
 def test_files_are_served_by_web_and_erased_with_all_versions(
     minio: Minio, bucket: str, mina: Visitor, guest: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    picture = add(mina)
+    picture = add_picture(mina)
     response = mina.client.get(picture.address.path)
     content = response.getvalue()
     assert shows_scene(opened(content)) and int(response["Content-Length"]) == len(content)
@@ -89,12 +99,12 @@ def test_files_are_served_by_web_and_erased_with_all_versions(
 
 
 def test_an_outage_is_503_and_only_a_lost_file_is_404(bucket: str, mina: Visitor, settings: Any) -> None:
-    kept, lost = add(mina), add(mina)
+    kept, lost = add_picture(mina), add_picture(mina)
     default_storage.delete(name := lost.file_name(lost.address.path))
     assert mina.client.get(lost.address.path).status_code == 404
     assert inventory.missing(default_storage) == {name: lost.id}
-    call_command("uploads", "forget")
-    use(settings, "no-such-bucket")
+    call_command("uploads", "forget")  # Deletes the rows whose files are missing.
+    use_bucket(settings, "no-such-bucket")
     assert mina.client.get(kept.address.path).status_code == 503
     with pytest.raises(CommandError, match="create the bucket"):
         call_command("uploads", "forget")
@@ -103,8 +113,9 @@ def test_an_outage_is_503_and_only_a_lost_file_is_404(bucket: str, mina: Visitor
 
 def test_an_upload_that_another_replica_has_finished_stays(bucket: str, mina: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     insert = adding._insert
+    # Insert the row twice, as if another web process had stored the same upload first.
     monkeypatch.setattr(adding, "_insert", lambda picture: (insert(picture), insert(picture)))
-    assert shows_scene(opened(mina.client.get(add(mina).address.path).getvalue()))
+    assert shows_scene(opened(mina.client.get(add_picture(mina).address.path).getvalue()))
 
 
 @pytest.mark.parametrize(
@@ -169,7 +180,7 @@ def test_an_attachment_is_served_copied_and_erased(minio: Minio, bucket: str, mi
 def test_a_purge_erases_what_is_behind_a_delete_marker_unless_a_picture_needs_it(
     minio: Minio, bucket: str, mina: Visitor
 ) -> None:
-    needed = add(mina)
+    needed = add_picture(mina)
     kept = minio.keys(bucket) | {"b/exports/sales.json"}
     for key in kept | {f"b/pictures/{mina.id}/{'a' * 24}-64x48.jpg", f"b/exports/{'a' * 32}.json"}:
         minio.client.put_object(Bucket=bucket, Key=key, Body=b"an old version")
@@ -182,8 +193,9 @@ def test_a_purge_erases_what_is_behind_a_delete_marker_unless_a_picture_needs_it
 def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
     minio: Minio, bucket: str, mina: Visitor, monkeypatch: Any
 ) -> None:
-    picture = add(mina)
+    picture = add_picture(mina)
     with monkeypatch.context() as patch:
+        # The bucket reports success without deleting anything.
         patch.setattr(default_storage.connection.meta.client, "delete_object", lambda **_: {})
         with pytest.raises(OSError, match="after its deletion"):
             removing.remove(picture)
@@ -204,7 +216,7 @@ def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
         ({"AWS_ENDPOINT_URL": ""}, "endpoint_url = http://127.0.0.1:1", "when_required"),
     ],
 )
-def test_another_server_gets_no_checksums_unless_the_operator_wants_them(
+def test_non_aws_server_gets_no_checksums_unless_the_operator_wants_them(
     minio: Minio, variables: dict[str, str], profile: str, expected: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     (tmp_path / "config").write_text(f"[default]\n{profile}\n")

@@ -1,4 +1,9 @@
-"""Tests of how uploaded images of each format are decoded and re-encoded. The decoder runs in the test's own process."""
+"""Tests of how uploaded images of each format are decoded and re-encoded. The decoder runs in the test's own process.
+
+From `photos`: `scene()` is a blue test image with a red corner, `photo()` is that image as a phone's JPEG (sideways, with an EXIF
+orientation), and `shows_scene()` checks that an image shows it upright. `encoded()` and `opened()` convert between an image and
+bytes, `exif(n)` is EXIF data with orientation n, and `SECRET` is a marker in its metadata. A `kind` is an image format.
+"""
 
 import io
 import random
@@ -16,6 +21,7 @@ T = Image.Transpose
 
 
 def convert(data: bytes, kind: str) -> tuple[bytes, bytes]:
+    """Run the decoder. Return the full picture, and the smaller version for pages, which is b"" if none is needed."""
     whole, page = io.BytesIO(), io.BytesIO()
     result = decoding.convert(io.BytesIO(data), kind, whole, page)
     made = opened(whole.getvalue())
@@ -24,6 +30,7 @@ def convert(data: bytes, kind: str) -> tuple[bytes, bytes]:
 
 
 def result_of(image: Image.Image, kind: str, **options: Any) -> Image.Image:
+    """Save an image in this format, run it through the decoder, and return the full picture."""
     return opened(convert(encoded(image, kind, **options), kind)[0])
 
 
@@ -43,6 +50,7 @@ def swapped_profile() -> bytes:
 @pytest.mark.parametrize(
     ("orientation", "stored"),
     list(
+        # The EXIF orientations 2 to 8, each with the transposition that it undoes.
         enumerate([T.FLIP_LEFT_RIGHT, T.ROTATE_180, T.FLIP_TOP_BOTTOM, T.TRANSPOSE, T.ROTATE_90, T.TRANSVERSE, T.ROTATE_270], 2)
     ),
 )
@@ -111,6 +119,7 @@ def test_sixteen_bit_and_transparent_pictures_keep_their_values() -> None:
 
 def test_heic_is_rotated_once_and_scaled_down_without_seams(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decoding, "STRIP_ROWS", 16)
+    # Lower the limit on pixels, so that the picture is halved. It is scaled in strips of 16 rows.
     monkeypatch.setattr(picture_sizes.fit, "__defaults__", (101 * 75, picture_sizes.KEPT_SIDE))
     made = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
     assert (made.format, made.size) == ("JPEG", (101, 75)) and shows_scene(made)
@@ -154,6 +163,7 @@ def test_animation_with_too_many_frames_or_pixels_is_rejected() -> None:
     frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
     many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
     few = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
+    # Bytes 6 to 9 of a GIF are its width and height.
     for data in (many, few[:6] + struct.pack("<HH", 8000, 8000) + few[10:]):
         with pytest.raises(decoding.Refused, match="too_long"):
             convert(data, "GIF")
@@ -176,6 +186,6 @@ def test_tall_screenshot_keeps_its_width(kind: str) -> None:
 @pytest.mark.parametrize("progressive", [False, True])
 def test_a_jpeg_may_lack_its_end_marker_but_no_pixels(progressive: bool) -> None:
     data = encoded(Image.frombytes("L", (64, 64), random.Random(1).randbytes(4096)), "JPEG", progressive=progressive)
-    assert convert(data[:-2], "JPEG") == convert(data, "JPEG")
+    assert convert(data[:-2], "JPEG") == convert(data, "JPEG")  # The last two bytes are the end marker.
     with pytest.raises(decoding.Refused, match="damaged"):
         convert(data[:-200], "JPEG")

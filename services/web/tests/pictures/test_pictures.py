@@ -1,4 +1,15 @@
-"""Tests of pictures through the pages and the REST API: uploading them, who sees them, and when they are deleted."""
+"""Tests of pictures through the pages and the REST API: uploading them, who sees them, and when they are deleted.
+
+A picture is uploaded on its own, and shown wherever its owner's Markdown has its `Address`. `removing.sweep()` is the hourly
+clean-up. A purge is the job that erases deleted content from all files. It calls `removing.erase_unused()`, which raises
+NotErased if it cannot finish.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
+Staff hide a text by giving it a `hidden_reason`, and services named in `services.down` answer 503. `scene()` is a blue test image
+with a red corner, `photo()` is that image as a phone's JPEG (sideways, with an EXIF orientation), and `shows_scene()` checks that
+an image shows it upright. Korean strings are arbitrary test data, except 사진 ("picture").
+"""
 
 import base64
 import json
@@ -50,13 +61,13 @@ def file(data: bytes | None = None, name: str = "IMG_1.jpg") -> SimpleUploadedFi
     return SimpleUploadedFile(name, photo() if data is None else data, "image/jpeg")
 
 
-def program(visitor: Visitor) -> Client:
+def api_client(visitor: Visitor) -> Client:
     token = keys.token_for(User.objects.get(id=visitor.id), timedelta(minutes=5))
     return Client(enforce_csrf_checks=True, headers={"Authorization": f"Bearer {token}"})
 
 
 def upload(visitor: Visitor, data: bytes | None = None, **headers: str) -> Any:
-    return program(visitor).post("/v1/pictures", photo() if data is None else data, "image/jpeg", headers=headers)
+    return api_client(visitor).post("/v1/pictures", photo() if data is None else data, "image/jpeg", headers=headers)
 
 
 def fetch(client: Client, path: str, **headers: str) -> tuple[int, bytes]:
@@ -65,10 +76,12 @@ def fetch(client: Client, path: str, **headers: str) -> tuple[int, bytes]:
 
 
 def statuses(path: str, *visitors: Visitor) -> list[int]:
+    """Return the status code that each visitor gets for this path."""
     return [fetch(visitor.client, path)[0] for visitor in visitors]
 
 
 def stored(uploads: Path) -> set[str]:
+    """Return the URL paths of the pictures in this directory."""
     return {f"/pictures/{path.name}" for path in uploads.rglob("*.*")}
 
 
@@ -141,6 +154,7 @@ def test_oversized_text_gives_413_with_the_limit(mina: Visitor) -> None:
 
 
 def with_size(data: bytes, width: int, height: int) -> bytes:
+    """Overwrite the dimensions in a JPEG's frame header (marker FFC0)."""
     at = data.index(b"\xff\xc0") + 5
     return data[:at] + struct.pack(">HH", height, width) + data[at + 4 :]
 
@@ -187,16 +201,16 @@ def test_upload_beyond_any_limit_is_rejected_and_not_stored(
 
 
 def test_one_member_cannot_take_all_upload_slots() -> None:
-    places = Slots(total=2, each=1)
-    with places.take(1):
-        with pytest.raises(NotTaken), places.take(1):
+    slots = Slots(total=2, each=1)
+    with slots.take(1):  # The argument is the member's id. NotTaken means that the upload is refused.
+        with pytest.raises(NotTaken), slots.take(1):
             pass
-        with places.take(2), pytest.raises(NotTaken), places.take(3):
+        with slots.take(2), pytest.raises(NotTaken), slots.take(3):
             pass
 
 
 def test_rest_api_uploads_lists_and_deletes_only_the_owners_pictures(mina: Visitor, join: Join, uploads: Path) -> None:
-    client, other = program(mina), program(join("jun"))
+    client, other = api_client(mina), api_client(join("jun"))
     assert Client().post("/v1/pictures", photo(), "image/jpeg").status_code == 401
     assert upload(mina, b"").status_code == 400
     first = client.post("/v1/pictures", {"file": file(), "alt": "남산"}).json()
@@ -216,6 +230,7 @@ def test_picture_is_visible_to_the_readers_of_its_post(
     mina: Visitor, guest: Visitor, join: Join, services: BoardServices
 ) -> None:
     picture, jun, staff = upload(mina).json(), join("jun"), join("boss", is_staff=True)
+    # The arguments of `statuses`. Only the owner's own texts publish a picture, so jun's links to it below do not.
     everybody = picture["url"], guest, jun, mina, staff
     services.comment(
         services.article(writer_id=jun.id, content=picture["markdown"])["id"], writer_id=jun.id, content=picture["url"]
@@ -301,6 +316,7 @@ def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
     removing.erase_unused(now())
     assert stored(uploads) == {draft, hidden}
 
+    # A stray file of a known user is deleted, but the directory of an unknown user is left alone.
     shutil.copy(next(uploads.rglob("*.jpg")), uploads / "pictures" / mina.id / "without-a-row.jpg")
     shutil.copytree(uploads / "pictures" / mina.id, unknown := uploads / "pictures" / "77")
     monkeypatch.setattr(removing, "now", lambda: now() + removing.UNUSED_RETENTION)
@@ -313,7 +329,7 @@ def test_nothing_is_deleted_while_a_service_is_down_or_has_lost_its_database(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = upload(mina).json()["url"]
-    Picture.objects.update(seen_at=now())
+    Picture.objects.update(seen_at=now())  # The picture was in use before, so it is no draft.
     services.down.add("comment")
     with pytest.raises(NotErased):
         removing.erase_unused(now())
@@ -330,7 +346,7 @@ def test_pictures_are_exported_and_erased_with_the_account(
 ) -> None:
     path = upload(mina).json()["url"]
     services.article(writer_id=mina.id, content=path)
-    (exported,) = json.loads(fetch(program(mina), "/v1/accounts/me/data")[1])["pictures"]
+    (exported,) = json.loads(fetch(api_client(mina), "/v1/accounts/me/data")[1])["pictures"]
     assert (exported["url"], base64.b64decode(exported["base64"])) == (path, fetch(guest.client, path)[1])
     user = User.objects.get(id=mina.id)
     leaving.account_delete(user, by=user)
@@ -354,7 +370,7 @@ def test_concurrent_uploads_cannot_exceed_the_quota(
 @pytest.mark.full
 def test_data_download_streams_pictures_without_copying_them(mina: Visitor, uploads: Path) -> None:
     path = upload(mina).json()["url"]
-    response = program(mina).get("/v1/accounts/me/data")
-    shutil.rmtree(uploads)
+    response = api_client(mina).get("/v1/accounts/me/data")
+    shutil.rmtree(uploads)  # The files are read only while the response is streamed.
     assert [(picture["url"], picture["base64"]) for picture in json.loads(response.getvalue())["pictures"]] == [(path, None)]
     assert "Content-Length" not in response

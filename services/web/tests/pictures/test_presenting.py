@@ -1,4 +1,9 @@
-"""Thumbnails in lists, galleries, cards of attachments, and avatars."""
+"""Tests of how uploads are shown: thumbnails in lists, galleries of pictures, cards for attachments, and avatars.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
+`photo()` is a test JPEG.
+"""
 
 import io
 import re
@@ -14,6 +19,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from photos import photo
 from PIL import Image
 
+# The Markdown of a picture and of an attachment.
 PICTURE, FILE = f"![a](/pictures/{'a' * 24}-8x6.jpg)", f"[a <b>.pdf](/files/{'b' * 24}.pdf)"
 
 
@@ -25,6 +31,7 @@ def mina(join, settings, tmp_path):
 
 @pytest.fixture
 def thumbnail(mina, guest):
+    """Write a post with a picture, and return the URL of its thumbnail in the list."""
     mina.post("/b/free/new", board="free", title="A hill", content="", pictures=SimpleUploadedFile("a.jpg", photo()))
     (address,) = re.findall('class="thumbnail" src="(.*?)"', guest.get("/b/free").html)
     return address
@@ -35,9 +42,9 @@ def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbna
     response = guest.client.get(thumbnail)
     assert Image.open(io.BytesIO(response.content)).size == (192, 192) and "private" in response["Cache-Control"]
     assert bytes(Picture.objects.get().thumbnail) == response.content
-    assert guest.client.get(re.sub(r"-\d+x", "-1x", thumbnail)).status_code == 404
+    assert guest.client.get(re.sub(r"-\d+x", "-1x", thumbnail)).status_code == 404  # The URL with a wrong width.
     (article,) = services.now.articles.values()
-    article["hidden_reason"] = "rude"
+    article["hidden_reason"] = "rude"  # Staff hide the post.
     assert [visitor.client.get(thumbnail).status_code for visitor in (guest, mina)] == [404, 200]
     removing.remove(Picture.objects.get())
     assert mina.client.get(thumbnail).status_code == 404
@@ -46,12 +53,13 @@ def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbna
 @pytest.mark.full
 def test_request_is_redirected_to_the_picture_while_another_thumbnail_is_being_made(thumbnail, guest, monkeypatch):
     monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
-    with thumbnails._cropping:
+    with thumbnails._cropping:  # The lock that lets only one thumbnail be made at a time.
         response = guest.client.get(thumbnail)
     assert response["Location"] == Picture.objects.get().address.page_path and not Picture.objects.get().thumbnail
 
 
 @pytest.mark.parametrize(
+    # The Markdown, the number of pictures in each gallery, and the number of cards in each group of attachments.
     ("text", "galleries", "cards"),
     [
         (PICTURE, [], []),
@@ -77,7 +85,7 @@ def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, gu
     article = services.article(writer_id=mina.id)
     services.comment(article["id"], writer_id=mina.id)
     paths = "/", f"/a/{article['id']}"
-    assert all('data-initial="M"' in guest.get(path).html for path in paths)
+    assert all('data-initial="M"' in guest.get(path).html for path in paths)  # Without a picture, the avatar is the initial.
     mina.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", photo()))
     for path in paths:
         (address,) = set(re.findall('class="avatar" src="(.*?)"', guest.get(path).html))

@@ -1,4 +1,10 @@
-"""Tests of how the server receives large upload bodies before Django sees them: limits, early rejection, and fair queueing."""
+"""Tests of how the server receives large upload bodies before Django sees them: limits, early rejection, and fair queueing.
+
+`receiving.Uploads` is the ASGI middleware under test. `Slots` and `FairQueue` limit concurrent uploads to `total`, and to `each`
+for one member; the first rejects further uploads, and the second makes them wait. A rejected form must show its text (긴 글,
+"long text") again. `join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest`
+is an anonymous one. `services` is an in-memory fake of the backend services.
+"""
 
 import asyncio
 import io
@@ -17,7 +23,7 @@ from page_visitor import Visitor
 from photos import photo
 
 PIECE = 1 << 16
-# As the photo of a phone with a film behind it.
+# A JPEG with 3 MiB appended, like a phone's motion photo.
 LARGE = photo() + bytes(3 << 20)
 
 
@@ -25,6 +31,7 @@ class Exchange:
     """Sends a form with a large picture in chunks. `unsent` is the number of chunks left when the response arrived."""
 
     def __init__(self, visitor: Visitor, path: str = "/b/free/new", *, declared: int | None = None, places: int = 1) -> None:
+        """Run the whole request. `declared` is the Content-Length header, if any, and `places` the number of upload slots."""
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', visitor.get("/login").html + visitor.get("/").html)[0]
         form = {"csrfmiddlewaretoken": token, "board": "free", "title": "산", "content": "긴 글", "pictures": io.BytesIO(LARGE)}
         body = encode_multipart(BOUNDARY, form)
@@ -82,7 +89,7 @@ def test_rejected_upload_is_answered_early_and_keeps_its_text(
     monkeypatch.setattr(receiving, "REQUEST_BYTES_MAX", 2 << 20)
     done = Exchange(join("mina"), **options)
     assert done.status == 422 and reason in done.text and "긴 글</textarea>" in done.text
-    assert done.unsent > 0 and not done.pieces
+    assert done.unsent > 0 and not done.pieces  # The response came early, and the rest of the body was still read.
 
 
 def test_guests_upload_is_rejected_early_and_keeps_its_text(guest: Visitor) -> None:

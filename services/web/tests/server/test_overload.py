@@ -1,4 +1,4 @@
-"""The answers of pages and the REST API when no database connection is free."""
+"""Tests that pages and the REST API answer 503 when the pool has no free database connection (`PoolExhausted`)."""
 
 from unittest.mock import Mock
 
@@ -13,7 +13,7 @@ from servicekit.rest import problems
 
 
 def test_exhausted_pool_gives_503_with_retry_after_for_a_post_without_an_idempotency_key() -> None:
-    answer = problems.handle(PoolExhausted(), {"request": RequestFactory().post("/v1/tokens")})
+    answer = problems.handle(PoolExhausted(), {"request": RequestFactory().post("/v1/tokens")})  # DRF's exception handler.
     assert (answer.status_code, answer["Retry-After"]) == (503, "1")
 
 
@@ -26,5 +26,6 @@ def test_a_session_that_cannot_be_saved_gives_503(database: Database, is_new: bo
     session["changed"] = True
     monkeypatch.setattr(SessionMiddleware, "process_request", lambda _, request: setattr(request, "session", session))
     monkeypatch.setattr(Session, "save", Mock(side_effect=PoolExhausted))
+    # Any path will do: the session middleware saves the changed session after the view.
     answer = Client(raise_request_exception=False).get("/livez")
     assert (answer.status_code, answer["Retry-After"]) == (503, "1")

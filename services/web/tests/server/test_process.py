@@ -1,4 +1,9 @@
-"""Tests of web as a real process under uvicorn: static files, limits, proxy settings, and graceful shutdown."""
+"""Tests of the web service as a real process under uvicorn: static files, limits, proxy settings, and graceful shutdown.
+
+`ServiceProcess(manage, command, log, **env)` runs a management command while it is used as a context manager. `database` is a
+test database of the given engine, and `services` an in-memory fake of the backend services. /live is the stream of server-sent
+events that updates open pages, and the console is the set of pages that show the Kafka cluster.
+"""
 
 import os
 import re
@@ -28,7 +33,7 @@ def web(database: Database, services: BoardServices, tmp_path: Path) -> ServiceP
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_open_connections_are_served_after_sigterm(database: Database, tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, "web", tmp_path / "log", BOARD_DRAIN_SECONDS="300") as web:
-        assert_drains(web)
+        assert_drains(web)  # Sends SIGTERM, and expects a response on an open keep-alive connection.
     assert "Traceback" not in web.log_text()
 
 
@@ -62,7 +67,7 @@ def test_body_size_is_limited_and_slow_bodies_block_nobody(web: ServiceProcess) 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_port_in_use_gives_a_clear_error(web: ServiceProcess, monkeypatch: pytest.MonkeyPatch) -> None:
-    # These start threads that never end, and would use the database during later tests.
+    # Stub the `follow` functions: they start threads that never end, and would use the database during later tests.
     command = "board_web.server.management.commands.web"
     beside_pages = "board_web.notifications.blocks.follow", "board_web.pages.unread.follow"
     for name in (f"{command}.visits.follow", f"{command}.revocations.known.follow", *beside_pages):
@@ -120,12 +125,13 @@ def test_open_live_streams_block_neither_requests_nor_shutdown(
     with valkey(tmp_path) as server, ServiceProcess(MANAGE, "web", tmp_path / "web.log", VALKEY_URL=server.url) as web:
         assert requests.get(f"{web.url}/live?age=soon", timeout=30).status_code == 400
         assert requests.post(f"{web.url}/live", timeout=30).status_code in (403, 404)
+        # More open streams than the server handles ordinary requests at once.
         pages = [requests.get(f"{web.url}/live?age=0", stream=True, timeout=30) for _ in range(REQUESTS_MAX + 1)]
         assert {page.headers["Content-Type"] for page in pages} == {"text/event-stream"}
         lines = pages[-1].iter_lines()
         assert next(lines).startswith(b'data: {"brokers":')
         assert requests.get(f"{web.url}/login", timeout=30).ok
-    # Open until the process has ended, and no longer: Python complains of forgotten sockets, whenever it finds them.
+    # The streams had to stay open during the shutdown. Close them now, or a ResourceWarning would fail some later test.
     for page in pages:
         page.close()
     assert "graceful shutdown exceeded" not in web.log_text() and "Traceback" not in web.log_text()

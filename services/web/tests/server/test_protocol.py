@@ -1,4 +1,8 @@
-"""Tests of the web server's protection against slow or oversized requests and overload, using raw sockets."""
+"""Tests of the web server's protection against slow or oversized requests and overload, using raw sockets.
+
+The server is uvicorn with two parts of the project: `BoundedHeadProtocol` limits the time and size of a request's head (request
+line and headers), and `RequestThreads` reads the body and runs a WSGI application in a thread.
+"""
 
 import asyncio
 import socket
@@ -12,16 +16,19 @@ from board_web import request_threads
 from board_web.server import protocol
 from waiting import wait_until
 
-GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
+GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n"  # An unfinished head: the blank line is missing.
 POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n"
 
 
 class Answer(list[bytes]):
+    """A WSGI response body with the `close` method that Django's responses have."""
+
     def close(self) -> None:
         pass
 
 
 def application(environ: dict[str, Any], start_response: Any) -> Answer:
+    """A WSGI application that answers "ok" followed by the request's body."""
     body = environ["wsgi.input"].read()
     start_response("200 OK", [("Content-Length", str(len(body) + 2))])
     return Answer([b"ok", body])
@@ -106,9 +113,9 @@ def test_overload_gets_503_with_retry_after(port: int, bound: str, monkeypatch: 
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
     monkeypatch.setattr(request_threads, "BODY_SECONDS", 30)
     if bound == "queue":
-        monkeypatch.setattr(request_threads, "QUEUE_SECONDS", -1)
+        monkeypatch.setattr(request_threads, "QUEUE_SECONDS", -1)  # Every request has waited too long for a thread.
     else:
-        limit = property(lambda _: 1, lambda *_: None)
+        limit = property(lambda _: 1, lambda *_: None)  # Always 1, whatever uvicorn assigns.
         monkeypatch.setattr(protocol.BoundedHeadProtocol, "limit_concurrency", limit, raising=False)
     with connect(port) as connection:
         connection.sendall(GET + b"Connection: close\r\n\r\n")

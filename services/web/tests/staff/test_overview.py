@@ -1,4 +1,12 @@
-"""Tests of the staff's overview page: the set-up checklist, report cards, and waiting applicants."""
+"""Tests of the staff's overview page: the set-up checklist, report cards, and waiting applicants.
+
+`staff` is a logged-in member of staff, and `join(name)` makes another logged-in `Visitor` (a wrapper of Django's test client).
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
+backend services, and `services.article()` adds a post (an "article" in code). `current` caches the site's settings.
+
+The checklist has five steps, which begin with "Choose" (the name), "Decide" (who reads and joins), "Make" (boards), "Invite"
+(members), and one for mail. Applicants are new accounts that wait for approval.
+"""
 
 import re
 from collections.abc import Callable
@@ -20,31 +28,33 @@ PAGE = "/mod/overview"
 Join = Callable[..., Visitor]
 
 
-def done(staff: Visitor) -> list[str]:
+def completed_steps(staff: Visitor) -> list[str]:
     """The first word of each step that is done."""
     return re.findall(r"Completed: (\w+)", staff.get(PAGE).text)
 
 
 def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    # None of these actions completes a step.
     admission.invite(by=None, makes_staff=True)
     staff.post("/mod/settings", mode="club")
     staff.post("/mod/site", content="Be kind")
     assert staff.post("/mod/site", site_name="").status == 422 and "0 of 5 done" in staff.get(PAGE).text
     for _ in range(2):
         staff.post("/mod/reading", reading="everybody", mode="open")
-    assert done(staff) == ["Decide"] and current.site.saved_steps == " access"
+    # The step is stored once, with a space before it.
+    assert completed_steps(staff) == ["Decide"] and current.site.saved_steps == " access"
     staff.post("/mod/site", site_name="Hikers")
     assert "Keep these boards" in staff.get("/mod/settings").text and staff.post(PAGE, action="keep_boards").location == PAGE
-    assert done(staff) == ["Choose", "Decide", "Make"] and "Keep these boards" not in staff.get("/mod/settings").text
+    assert completed_steps(staff) == ["Choose", "Decide", "Make"] and "Keep these boards" not in staff.get("/mod/settings").text
     assert "data-copied" in staff.post("/mod/sign-up/invitations", PAGE, uses=20, days=7).html
     monkeypatch.setattr(smtp, "is_configured", lambda: True)
-    assert done(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
+    assert completed_steps(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
     monkeypatch.setattr(smtp, "is_tested", lambda: True)
     assert "Your board is ready 5 of 5 done" in staff.get(PAGE).text
 
 
 def test_creating_a_board_completes_its_checklist_step(staff: Visitor) -> None:
-    assert staff.post("/mod/boards", name_en="Hikes").status == 303 and done(staff) == ["Make"]
+    assert staff.post("/mod/boards", name_en="Hikes").status == 303 and completed_steps(staff) == ["Make"]
 
 
 def test_the_checklist_is_hidden_for_all_staff_and_can_come_back(staff: Visitor, join: Join) -> None:
@@ -54,6 +64,7 @@ def test_the_checklist_is_hidden_for_all_staff_and_can_come_back(staff: Visitor,
 
 
 def test_a_board_that_had_accounts_starts_without_the_checklist(join: Join) -> None:
+    # The data migration that marks a site as upgraded if it already has accounts.
     mark = import_module("board_web.site.migrations.0002_look_and_mode").mark_upgraded
     mark(apps, SimpleNamespace(connection=connection))
     assert not current.load().hides_checklist
@@ -69,7 +80,9 @@ def test_reports_are_decided_on_their_cards(staff: Visitor, join: Join, services
     join("jun").post(f"/report/article/{spam['id']}", reason="spam")
     member.post(f"/report/article/{unclear['id']}", reason="other", note="It is my neighbour")
     html = staff.get(PAGE).html
+    # A card's reason is prefilled from a report's category, never from a reporter's private note.
     assert re.findall(r'name="reason"[^>]*>([^<]*)<', html) == ["Spam or advertising", ""]
+    # The URLs that hide the first card's post, and dismiss the second card's report.
     hide, dismiss = re.findall(r'case" method="post" action="([^"]+)"', html)[0], re.findall(r'formaction="([^"]+)"', html)[1]
     assert staff.post(hide, PAGE, action="hide", reason="Spam or advertising").location == PAGE
     assert staff.post(dismiss, PAGE, reason="").location == PAGE

@@ -1,4 +1,12 @@
-"""Tests of the staff's settings page. Each section saves only its own fields, and environment variables take precedence."""
+"""Tests of the staff's settings page. Each section saves only its own fields, and environment variables take precedence.
+
+`staff` is a logged-in member of staff, `guest` an anonymous `Visitor` (a wrapper of Django's test client), and `join(name)` makes
+a member. `post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `current.site` caches the
+site's settings, and `policy` is a stub of the article service's setting of who may read the site.
+
+Two fields are called `mode`. On /mod/reading it is the sign-up mode (open, invitation or closed). On PAGE it is the site's mode:
+"club" hides Kafka, and "learner" shows lessons about it. `admission.take_variable()` applies BOARD_SIGN_UP, as every start does.
+"""
 
 import io
 import re
@@ -19,7 +27,7 @@ PAGE = "/mod/settings"
 
 
 def png(width: int, height: int) -> SimpleUploadedFile:
-    """Red, with a blue left end."""
+    """Return an upload of a red image with a blue left end, which cropping would cut off."""
     image, file = Image.new("RGB", (width, height), "red"), io.BytesIO()
     image.paste("blue", (0, 0, width // 10, height))
     image.save(file, "PNG")
@@ -27,6 +35,7 @@ def png(width: int, height: int) -> SimpleUploadedFile:
 
 
 def chosen(html: str) -> list[str]:
+    """Return the checked radio buttons, in page order: who reads, the sign-up mode, and the site's mode."""
     return re.findall(r'type="radio" name="(?:reading|mode)" value="(\w+)" checked', html)
 
 
@@ -87,7 +96,7 @@ def test_environment_variables_are_shown_and_override_the_form(staff: Visitor, p
 
 
 def test_on_an_upgraded_board_the_latest_choice_of_sign_up_holds(staff: Visitor, settings: Any) -> None:
-    current.change(is_upgraded=True)
+    current.change(is_upgraded=True)  # The site dates from an earlier release.
     settings.SIGN_UP = "closed"
     admission.take_variable()
     assert "started with BOARD_SIGN_UP=closed" in staff.get(PAGE).text

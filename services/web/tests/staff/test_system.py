@@ -1,4 +1,10 @@
-"""Tests of the staff's system page, which reports the health of the board: services, backups, purges, disk and mail."""
+"""Tests of the staff's system page, which reports the health of the board: services, backups, purges, disk and mail.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services; those in `services.down` answer 503. `server` is a real Valkey. A purge
+is the job that erases deleted content from all files. The `board` command line tool keeps the purge's `History` in a `Record`,
+and leaves `notes` about the last backup and purge, which this page reads.
+"""
 
 import json
 import os
@@ -30,10 +36,10 @@ from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.values import Broker, Cluster, Group, Member
 
 DAY, GIB = 24 * 3600, 1 << 30
-GROUPS = ("popular", "read-view", "search", "notification")
+GROUPS = ("popular", "read-view", "search", "notification")  # The Kafka consumer groups.
 
 
-def sample(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
+def stub_cluster(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
     """Stub the cluster snapshot with three brokers and all groups, optionally with a dead broker or a group without members."""
     brokers = {number: Broker(number, "host", 1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
     groups = {name: Group(name, "Stable", 1, (Member("a", "b", "c"),)) for name in GROUPS} | {idle: Group(idle, "Empty", 1)}
@@ -42,7 +48,7 @@ def sample(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", ag
 
 
 @pytest.fixture
-def read(
+def page_text(
     join: Callable[..., Visitor],
     services: BoardServices,
     server: ValkeyServer,
@@ -56,8 +62,8 @@ def read(
     monkeypatch.setattr(services, "answer", lambda asked: {"status": "ok"} if asked.path == "/readyz" else answer(asked))
     monkeypatch.setattr(shutil, "disk_usage", lambda path: os.stat(path) and SimpleNamespace(free=30 * GIB, total=40 * GIB))
     monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
-    sample(monkeypatch)
-    Record(tmp_path).note_start(DAY)
+    stub_cluster(monkeypatch)
+    Record(tmp_path).note_start(DAY)  # The interval of the purge. 0 turns it off.
     notes.note_purge(tmp_path)
     notes.note_backup(tmp_path, is_complete=True)
     staff = join("olga", is_staff=True, language="en")
@@ -68,8 +74,8 @@ def test_only_staff_can_open_the_system_page(join: Callable[..., Visitor], guest
     assert (guest.get("/mod/system").status, join("mina").get("/mod/system").status) == (302, 403)
 
 
-def test_healthy_board_needs_no_attention(read: Callable[[], str]) -> None:
-    text = read()
+def test_healthy_board_needs_no_attention(page_text: Callable[[], str]) -> None:
+    text = page_text()
     assert "The board is well." in text and "30.0 GB of 40.0 GB are free." in text and "Console" in text
     assert "Needs attention" not in text and "Unknown" not in text
 
@@ -82,87 +88,91 @@ def test_healthy_board_needs_no_attention(read: Callable[[], str]) -> None:
         ('{"at": 1700000000, "is_complete": true}', "more than two days old: 2023-11-15 07:13 KST."),
     ],
 )
-def test_missing_or_old_backup_needs_attention(read: Callable[[], str], tmp_path: Path, content: str, expected: str) -> None:
+def test_missing_or_old_backup_needs_attention(page_text: Callable[[], str], tmp_path: Path, content: str, expected: str) -> None:
     (tmp_path / "notes" / "backup.json").write_text(content)
-    text = read()
+    text = page_text()
     assert expected in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
 
 
-def test_incomplete_backup_is_reported(read: Callable[[], str], tmp_path: Path) -> None:
+def test_incomplete_backup_is_reported(page_text: Callable[[], str], tmp_path: Path) -> None:
     notes.note_backup(tmp_path, is_complete=False)
-    assert "lacks pictures or files" in read()
+    assert "lacks pictures or files" in page_text()
 
 
-def test_each_state_of_the_purge_is_described(read: Callable[[], str], tmp_path: Path) -> None:
+def test_each_state_of_the_purge_is_described(page_text: Callable[[], str], tmp_path: Path) -> None:
     record = Record(tmp_path)
-    assert "is not due yet" in read()
+    assert "is not due yet" in page_text()
     for history, expected in (
         (History(erased_until=time.time()), "is erased from the disk"),
         (History(tried_at=time.time(), failures=1, problem="a broker has refused"), "The purge failed at"),
     ):
         record.note(history)
         notes.note_purge(tmp_path)
-        assert expected in read() and "broker" not in read()
+        assert expected in page_text() and "broker" not in page_text()
     record.note(History())
     record.note_start(0)
     notes.note_purge(tmp_path)
-    assert "is turned off" in read()
+    assert "is turned off" in page_text()
     (tmp_path / "notes" / "purge.json").write_text(json.dumps({"erased_until": 0, "failed_at": 0, "overdue_at": time.time() - 1}))
-    assert "The purge is overdue" in read()
+    assert "The purge is overdue" in page_text()
 
 
 def test_in_kubernetes_backup_and_purge_states_are_read_from_valkey(
-    read: Callable[[], str], settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    page_text: Callable[[], str], settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.HELM_RELEASE, settings.DATA_DIRECTORY = "club", ""
     monkeypatch.setenv("BOARD_IN_KUBERNETES", "club")
     monkeypatch.setenv("VALKEY_URL", settings.VALKEY_URL)
-    text = read()
+    text = page_text()
     assert text.count("Unknown") == 3 and "not everything could be checked" in text and "deploy/club-commands" in text
     Record(tmp_path).note(History(erased_until=time.time()))
     notes.note_purge(tmp_path)
     notes.note_backup(tmp_path, is_complete=True)
-    text = read()
+    text = page_text()
     assert text.count("Unknown") == 1 and "cannot be measured" in text
 
 
-def test_low_disk_failing_mail_and_open_reports_need_attention(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_low_disk_failing_mail_and_open_reports_need_attention(
+    page_text: Callable[[], str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=GIB, total=40 * GIB))
     ResetMail.objects.create(
         task_id=uuid4(), created_at=timezone.now(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>"
     )
     with unit_of_work():
         report(User.objects.get(), Kind.ARTICLE, 5, writer_id=7, reason="spam", note="")
-    text = read()
+    text = page_text()
     assert "3 things need your attention." in text and "enlarge the disk" in text
     assert "535 &lt;b&gt;no" in text and "1 reported post or comment is waiting" in text
 
 
-def test_parts_that_are_down_are_named(read: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
-    services.down, services.unsent = {"comment"}, 1
-    sample(monkeypatch, dead=2, idle="search")
-    text = read()
+def test_parts_that_are_down_are_named(
+    page_text: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services.down, services.unsent = {"comment"}, 1  # One event has long been waiting in an outbox.
+    stub_cluster(monkeypatch, dead=2, idle="search")
+    text = page_text()
     assert "Not responding: Comments, Search, Delivery of changes." in text and "waited for over a minute" in text
 
 
 def test_state_of_brokers_and_consumers_is_unknown_without_a_fresh_snapshot(
-    read: Callable[[], str], monkeypatch: pytest.MonkeyPatch
+    page_text: Callable[[], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def none(request: object) -> None:
         raise Unavailable("nobody has looked")
 
-    sample(monkeypatch, idle="search", age_ms=60_000)
-    assert "it is not known whether" in read()
+    stub_cluster(monkeypatch, idle="search", age_ms=60_000)
+    assert "it is not known whether" in page_text()
     monkeypatch.setattr(health_parts.snapshots, "shown", none)
-    assert "it is not known whether" in read()
+    assert "it is not known whether" in page_text()
 
 
 @pytest.mark.full
 def test_services_that_hang_share_one_deadline(
-    read: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch
+    page_text: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(health_parts, "DEADLINE_SECONDS", 0.2)
     services.delay_seconds = 1.0
     with ThreadPoolExecutor(http.CONNECTIONS) as threads:
         monkeypatch.setattr(http, "_threads", threads)
-        assert "Not responding: Posts, Comments, Lists of posts, Popular posts, Search, Notifications" in read()
+        assert "Not responding: Posts, Comments, Lists of posts, Popular posts, Search, Notifications" in page_text()

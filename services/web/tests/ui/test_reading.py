@@ -1,4 +1,13 @@
-"""Tests of private boards and sites in web: the reading rule of every route, shared caches, and open live streams."""
+"""Tests of private boards and sites in the web service: the access rule of every route, shared caches, and live streams.
+
+The reading policy gives the site and each board an audience: everybody, members or staff. Each process caches it for a few
+seconds (`lease`). The `reading` fixture fakes its source:
+`reading.set(site=audience, boards={id: audience}, posts={id: board id})` starts a new revision. Every route declares a `Rule`:
+OPEN to everybody, SITE and POSTS for those who may read the site, OWN for the caller's own data, and STAFF.
+
+`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
+`services` is an in-memory fake of the backend services, whose `answer` handles each request (a `Question`).
+"""
 
 import asyncio
 import json
@@ -40,12 +49,16 @@ def routes(resolver: Any = None, prefix: str = "") -> Iterator[tuple[str, Rule |
 
 
 def paths(*rules: Rule) -> list[str]:
+    """Return a path for each route with one of these rules, with 1 in every placeholder."""
     return ["/" + re.sub("<[^>]+>", "1", route) for route, rule in routes() if rule in rules]
 
 
 @pytest.fixture
-def minutes(services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The id of a post on the first board. While that is private, the services withhold it from requests without a token."""
+def post_id(services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> str:
+    """The id of a post titled "the minutes" on board 1.
+
+    While that board is private, the services withhold the post from requests without a token.
+    """
     answer, article_id = services.answer, services.article(title="the minutes")["id"]
 
     def withhold(asked: Question) -> Any:
@@ -86,14 +99,14 @@ def test_every_route_enforces_its_rule(join: Join, guest: Visitor, reading: Read
 
 
 @pytest.mark.full
-def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
+def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:
     join("mina")
-    path, log_in = f"/a/{minutes}", f"/login?next=%2Fa%2F{minutes}"
+    path, log_in = f"/a/{post_id}", f"/login?next=%2Fa%2F{post_id}"
     reading.set(boards={1: "members"})
     page = guest.get(path)
     assert page.status == 404 and log_in in page.html.partition("<main")[2] and page.text == guest.get("/a/5").text
     reading.set(site="members")
-    assert guest.get(path).location == log_in and "회원만" in guest.get(log_in).text
+    assert guest.get(path).location == log_in and "회원만" in guest.get(log_in).text  # "members only"
     assert guest.post(log_in, name="mina", password=PASSWORD).location == path
     assert "the minutes" in guest.get(path).text
 
@@ -107,14 +120,15 @@ def test_form_with_login_fields_is_authorized_as_that_member(join: Join, guest: 
 
 @pytest.mark.full
 def test_caches_keep_audiences_and_revisions_apart(
-    join: Join, guest: Visitor, reading: Reading, minutes: str, monkeypatch: pytest.MonkeyPatch
+    join: Join, guest: Visitor, reading: Reading, post_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Enable the caches of guests' pages and of popular posts, and keep their entries from expiring.
     monkeypatch.setattr(updates, "mark", -1)
     monkeypatch.setattr(guest_pages, "TTL_SECONDS", 600)
     for name, value in {"TTL_SECONDS": 600, "HOT_VIEWS": 1, "_pages": {}}.items():
         monkeypatch.setattr(hot_posts, name, value)
     monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda key: True)
-    member, shown = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{minutes}")
+    member, shown = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{post_id}")
     assert all("the minutes" in guest.get(path).text for path in shown * 2)
     reading.set(boards={1: "members"})
     token = keys.token_for(User.objects.get(), timedelta(hours=1))
@@ -122,24 +136,24 @@ def test_caches_keep_audiences_and_revisions_apart(
     for path in shown:
         page = member.get(path)
         assert "the minutes" in page.text and page.response["Cache-Control"] == "private, no-cache"
-        assert not re.search("the minutes|자유", guest.get(path).html), path
+        assert not re.search("the minutes|자유", guest.get(path).html), path  # 자유 is the name of board 1.
     assert member.get("/console/topics").status == 403
 
 
-def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
-    reading.is_down = True
+def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:
+    reading.is_down = True  # The policy cannot be fetched.
     lease.reset()
     assert guest.get("/").status == 503 and "/b/free" not in guest.get("/login").html
     assert "the minutes" in join("olga", is_staff=True).get("/").text
 
 
 @pytest.mark.full
-def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: BoardServices, minutes: str) -> None:
+def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: BoardServices, post_id: str) -> None:
     staff = join("olga", is_staff=True, language="en")
     assert staff.post("/mod/boards/free", name_en="Board", reading="nobody").status == 422
     assert staff.post("/mod/boards/free", name_en="Board", reading="staff").status == 303
     assert staff.post("/mod/boards/free", name_en="Committee").status == 303
-    assert all("Staff only" in staff.get(path).text for path in ("/b/free", "/b/free/new", f"/a/{minutes}"))
+    assert all("Staff only" in staff.get(path).text for path in ("/b/free", "/b/free/new", f"/a/{post_id}"))
 
 
 def test_staff_restrict_the_site_to_members(
@@ -171,13 +185,17 @@ def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Readi
     )
 
     def sent(stream: filtering.StreamFilter) -> list[str] | None:
+        """Pass an update about posts 7 and 8 through a viewer's filter.
+
+        Return the ids that are left, or None if nothing is sent.
+        """
         message = asyncio.run(stream.apply(encode({"brokers": {}, "articles": {"7": {}, "8": {}}})))
-        return list(json.loads(message[6:])["articles"]) if message else None
+        return list(json.loads(message[6:])["articles"]) if message else None  # After "data: ".
 
     try:
         reading.set(boards={1: "everybody", 2: "members", 3: "staff"}, posts={7: 1, 8: 2})
         assert (sent(guest), sent(member)) == (["7"], ["7", "8"])
-        reading.set(posts={7: 3})
+        reading.set(posts={7: 3})  # Post 7 moves to the staff's board.
         assert (sent(guest), sent(member)) == (None, ["8"])
         standing.suspend(User.objects.get(), by=None, reason="spam")
         assert sent(member) is None

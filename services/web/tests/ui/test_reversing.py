@@ -1,4 +1,7 @@
-"""Tests of the cached URL reversing: it gives the same paths as Django's, and does not fail for an unusual argument."""
+"""Tests of the cached URL reversing: it gives the same paths as Django's, and does not fail for an unusual argument.
+
+`cached_reverse` is a faster `reverse`, and `CachedURLNode` makes the templates' {% url %} tag use it.
+"""
 
 import re
 from collections.abc import Iterator

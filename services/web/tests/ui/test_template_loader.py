@@ -1,4 +1,7 @@
-"""Tests of the template loader that removes line breaks and indentation from templates."""
+"""Tests of the template loader that removes line breaks and indentation from templates.
+
+"Verbatim" parts are those in which white space matters: <pre>, <textarea> and translated blocks.
+"""
 
 import pytest
 from board_web.ui.template_loader import join_lines
@@ -30,5 +33,6 @@ def test_white_space_in_verbatim_elements_is_kept(verbatim: str) -> None:
 
 
 def test_the_template_loses_its_line_breaks_and_a_value_does_not() -> None:
+    # This template of several lines renders (plain text, highlighted text) pairs for search results.
     html = render_to_string("pages/_marked.html", {"part": {"pieces": [("a\n  ", "b"), ("c", "")]}})
     assert html == "a\n  <mark>b</mark>c"
