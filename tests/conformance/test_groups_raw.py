@@ -243,7 +243,8 @@ def test_commit_is_rejected_until_the_group_has_synced(member: NewMember, make_t
     alice.join()
     assert alice.commit(topic, 1) == "REBALANCE_IN_PROGRESS"
     # Joining again with the same metadata keeps the generation.
-    assert alice.join().generation_id == alice.generation
+    generation = alice.generation
+    assert alice.join().generation_id == generation
     alice.sync({alice: b""})
     assert alice.commit(topic, 1) == "NONE"
 
@@ -377,7 +378,7 @@ def test_member_that_does_not_rejoin_is_removed_after_the_rebalance_timeout(memb
     make_stable(alice, bob)
     # Bob rejoins with a timeout of 3 s. His metadata is unchanged, so nothing rebalances and his 20 s stay in force.
     bob.ask_to_join(rebalance_timeout_ms=3000)
-    assert bob.joined().generation_id == bob.generation
+    assert bob.joined().generation_id == alice.generation
     alice.ask_to_join(rebalance_timeout_ms=3000)
     # The leader's rejoin starts a rebalance, which waits for the largest timeout of all members: Bob's 20 s.
     assert not alice.raw.is_answered(4)

@@ -96,7 +96,7 @@ def test_entries_stay_sorted_after_any_assignments_and_truncation(
     epochs = LeaderEpochs()
     for epoch, start in assigned:
         epochs.assign(epoch, start)
-        assert (epochs.latest == epoch and epochs.entries[-1][1] <= start) or epochs.latest == epochs.entries[-1][0]
+        assert epochs.latest == epoch and epochs.entries[-1][1] <= start
     (epochs.truncate_from_start if from_start else epochs.truncate_from_end)(at)
     entries = epochs.entries
     assert entries == sorted(entries)

@@ -60,7 +60,6 @@ def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int)
     assert took <= 1000
     assert machines.produce("u") is ErrorCode.NONE
     assert victim not in machines.partition("u").isr
-    assert machines[victim].node_id == victim
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ from tinykraft.server import handlers
 from tinykraft.server.api_table import ADVERTISED_FIRST, BOTH, BROKER, BY_KEY, CLIENTS, CONTROLLER, NODES, TABLE, Api, served_on
 from tinykraft_wire.protocol.api_keys import ApiKey
 
-# The first and last version in Kafka 4.3 of each API that is served here (reference/kafka.md 2.1).
+# The first and last version in Kafka 4.3 of each API that is served here.
 RANGES = {
     "PRODUCE": (3, 13),
     "FETCH": (4, 18),

@@ -169,7 +169,7 @@ class Oracle:
         done = self.processed.setdefault(group, {}).setdefault((topic_id, index), set())
         for record in records:
             if record.offset >= high_watermark:
-                raise broken(f"{where}: offset {record.offset} was given out below high watermark {high_watermark}")
+                raise broken(f"{where}: offset {record.offset} was fetched, but the high watermark is {high_watermark}")
             self.claim((topic_id, index), record.offset, record.value or b"")
             done.add(record.offset)
 

@@ -57,7 +57,6 @@ class Fetcher:
         self._isolation = offsets.READ_COMMITTED if settings.read_committed else offsets.READ_UNCOMMITTED
         self._leaders: dict[str, dict[int, int]] = {}  # The leader's broker id, by topic and partition.
         self._ready: deque[Iterator[Consumed]] = deque()  # Fetched records not yet returned, one iterator per partition.
-        self._next_offsets: dict[TopicPartition, int] = {}
         self._unavailable_since: float | None = None
         self.positions: dict[TopicPartition, int] = {}
 

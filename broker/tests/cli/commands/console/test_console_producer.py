@@ -232,7 +232,7 @@ def test_producer_reports_undelivered_records_and_exits_when_the_broker_stops(ru
     os.close(writing)
     stderr = process.communicate(timeout=60)[1].decode()
     assert process.returncode == 1
-    assert "1 records for t-0 were not delivered" in stderr or "no broker answers" in stderr
+    assert "1 records for t-0 were not delivered" in stderr or "no broker responds" in stderr
     assert "Traceback" not in stderr
 
 

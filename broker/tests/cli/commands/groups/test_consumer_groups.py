@@ -97,7 +97,7 @@ def test_delete_offsets_reports_each_partition(run: Run, group: str, topic: str)
         "TOPIC PARTITION STATUS",
         f"{topic} 0 Successful",
     ]
-    assert run("consumer-groups", "--describe", "--group", "nobody").status == 1
+    assert topic not in run("consumer-groups", "--describe", "--group", group).out
     absent = run("consumer-groups", "--delete-offsets", "--group", "nobody", "--topic", topic)
     assert absent.status == 1
     assert absent.err == "tinykraft consumer-groups: group 'nobody': The group id does not exist.\n"
