@@ -141,7 +141,7 @@ def test_recreated_topic_replaces_the_old_log_with_an_empty_one() -> None:
 def test_marker_does_not_end_a_transaction_from_before_a_log_restart(marker_offset, ended):
     """An abort marker at offset 1 continues the log, and one at 9 restarts it.
 
-    `LogView.ended` lists the batches of ended transactions, each with whether it was committed as its last value.
+    `LogView.ended` has the (base offset, leader epoch, committed) of each batch whose transaction has ended.
     """
     lab = Lab()
     producer = {"producer_id": 5, "producer_epoch": 0, "transactional": True, "leader_epoch": 0}
