@@ -1,7 +1,7 @@
 """Takes a snapshot of a service's database at the same moment as those of the other services, for a backup (ADR 0047).
 
-Each service blocks its writers and opens a read transaction. When all have done so, the writers are released. No database has
-changed since its transaction began, so all readers see the same moment, however long they read.
+Each service blocks its writers (`writers_held`) and opens a read transaction (`begin`). When all have done so, the writers are
+released. The transactions all began while nothing could change, so they see the same moment, however long they read.
 """
 
 from collections.abc import Iterator
@@ -11,19 +11,20 @@ from django.db import DEFAULT_DB_ALIAS, connection, connections
 
 from servicekit.db.sqlite_lock import write_lock
 
-# The wait for the outbox table's lock, while writers queue. It is below PostgreSQL's deadlock_timeout, so no writer is aborted.
+# How long to wait for the outbox table's lock. It is below PostgreSQL's deadlock_timeout, so a deadlock aborts no writer.
 LOCK_WAIT_MS = 500
 OUTBOX = "outbox_event"
 
 
 @contextmanager
 def writers_held() -> Iterator[None]:
-    """Hold back the commits that other services could depend on. Raises OperationalError if writers stay busy."""
+    """Block the commits that publish an event to other services. Raises OperationalError if writers stay busy."""
+    # `gate` is a second connection, whose closing releases its lock. `write_lock` queues with SQLite's other writers.
     with write_lock(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
         if gate.vendor == "sqlite":
             cursor.execute("BEGIN IMMEDIATE")
         elif OUTBOX in gate.introspection.table_names(cursor):
-            # Each such commit inserts an event into the outbox table. Locking all tables could deadlock with the writers.
+            # Events are inserted into the outbox table, so only it is locked. Locking all tables could deadlock with the writers.
             cursor.execute(f"BEGIN; SET LOCAL lock_timeout = {LOCK_WAIT_MS}; LOCK TABLE {OUTBOX} IN SHARE MODE")
         yield
 

@@ -40,7 +40,7 @@ def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | N
         else:
             request = urllib.request.Request(url, data)
             for name, value in (headers or {}).items():
-                request.add_unredirected_header(name, value)
+                request.add_unredirected_header(name, value)  # a redirect must not get the client's secret
             source = urllib.request.urlopen(request, timeout=TIMEOUT_S)
         with source:
             document = source.read(DOCUMENT_BYTES_MAX + 1)
@@ -71,10 +71,11 @@ class AccessTokens:
         url = sasl_settings.get(TOKEN_URL, "")
         if url.partition(":")[0] not in SCHEMES:
             raise ValueError(f"OAUTHBEARER needs {TOKEN_URL}: an https URL, or the file: URL of a token")
-        given = [sasl_settings.get(f"sasl.oauthbearer.{name}", "") for name in ("client.id", "client.secret", "scope")]
-        if not url.startswith("file:") and not all(given[:2]):
+        client_id = sasl_settings.get("sasl.oauthbearer.client.id", "")
+        client_secret = sasl_settings.get("sasl.oauthbearer.client.secret", "")
+        if not url.startswith("file:") and not (client_id and client_secret):
             raise ValueError(f"{TOKEN_URL} needs clientId and clientSecret in sasl.jaas.config")
-        return cls(url, *given)
+        return cls(url, client_id, client_secret, sasl_settings.get("sasl.oauthbearer.scope", ""))
 
     def current(self) -> str | None:
         """Return the cached token, or None if there is none or it has expired."""
@@ -91,21 +92,22 @@ class AccessTokens:
         """
         if not self.is_due:
             return
-        began, is_file = time.monotonic(), self._url.startswith("file:")
+        started_at = time.monotonic()
+        is_file = self._url.startswith("file:")
         try:
             token, lifetime_s = self._from_file() if is_file else self._from_endpoint()
         except OSError as error:
             text = f"cannot get an access token from {TOKEN_URL}: {error}"
             if isinstance(error, urllib.error.HTTPError) and error.code in (400, 401, 403):
                 raise LoginFailed(f"{text}; check the client id, the secret and the scope") from None
-            if is_file or began >= self._expires_at:
+            if is_file or started_at >= self._expires_at:
                 raise ConnectionFailed(text) from None
             self._due_at = (time.monotonic() + self._expires_at) / 2  # keep the valid token, and retry halfway to its expiry
             return
         if not _TOKEN.fullmatch(token):
             raise LoginFailed(f"what {TOKEN_URL} gives is not an access token")
-        self._token, self._expires_at = token, began + lifetime_s
-        self._due_at = began + (FILE_READ_EVERY_S if is_file else lifetime_s * REFRESH_AT)
+        self._token, self._expires_at = token, started_at + lifetime_s
+        self._due_at = started_at + (FILE_READ_EVERY_S if is_file else lifetime_s * REFRESH_AT)
 
     def _from_file(self) -> tuple[str, float]:
         """Read the token from its file. Its lifetime counts as infinite, since the broker checks the expiry."""

@@ -17,7 +17,7 @@ from tinykraft_wire.client.security import ClientSecurity, SecurityError, for_li
 _LOST = "acknowledged records could be lost, repeated or reordered"
 _SKIPPED = "records could be skipped"
 _SHARED = "each client needs a value of its own"
-# For each reserved setting, the values that are allowed, and the harm that others would do.
+# For each reserved setting, the values that are allowed, and the harm that any other value would do.
 RESERVED: dict[str, tuple[tuple[str, ...], str]] = {
     "acks": (("all", "-1"), _LOST),
     "request.required.acks": (("all", "-1"), _LOST),
@@ -63,8 +63,8 @@ _OF_CONSUMERS = (
     *("group.protocol", "group.remote.assignor"),
 )
 # A line that does not look like a setting's name may be a stray password, so errors must not quote it.
-_NAME = re.compile(r"[a-z]+([._][a-z]+)+")
-Client = Callable[[dict[str, Any]], Any]
+_NAME = re.compile(r"[a-z]+([._][a-z]+)+")  # two or more words, joined by dots or underscores
+Client = Callable[[dict[str, Any]], Any]  # confluent-kafka's class `Producer` or `Consumer`
 
 
 class ClientFileError(ValueError):
@@ -141,9 +141,9 @@ class ClientFile:
         try:
             producer({"enable.idempotence": True, **self.for_producer(), **quiet})
             consumer({"group.id": "unused", **self.for_consumer(), **quiet}).close()
-        except Exception as error:  # noqa: BLE001 - KafkaException, which this library does not know, or one for a value's type
-            why = error.args[0].str() if hasattr(error.args[0], "str") else str(error)
-            raise ClientFileError(f"{self.path}: librdkafka refuses it: {why}") from None
+        except Exception as error:  # noqa: BLE001 - this library cannot import confluent-kafka's KafkaException
+            reason = error.args[0].str() if hasattr(error.args[0], "str") else str(error)
+            raise ClientFileError(f"{self.path}: librdkafka refuses it: {reason}") from None
 
 
 def _resolve_path(name: str, value: str, directory: Path) -> str:
@@ -155,8 +155,11 @@ def _resolve_path(name: str, value: str, directory: Path) -> str:
 
 
 def _non_security_settings(properties: Mapping[str, str]) -> dict[str, str]:
-    """The settings that are not about security. Raises ValueError if one cannot be used."""
-    found = {}
+    """Return the settings that are not about security, under librdkafka's names. Raises ValueError if one cannot be used.
+
+    A reserved setting is checked and then left out, because the application sets it itself.
+    """
+    settings = {}
     for name, text in properties.items():
         value = text.strip()
         if name in RESERVED:
@@ -165,11 +168,11 @@ def _non_security_settings(properties: Mapping[str, str]) -> dict[str, str]:
                 remedy = f"remove it, or set it to {allowed[0]}" if allowed else "remove it"
                 raise ValueError(f"{name}={value} is not allowed: {harm}; {remedy}")
         elif name == "allow.auto.create.topics" and value.lower() != "false":
-            continue  # it would override an application that has turned automatic creation off
+            continue  # the file may turn automatic creation off, but not on against the application's choice
         elif not is_security_setting(name) and not name.startswith(_ONLY_JAVA):
-            if not _NAME.fullmatch(name) and name not in ("retries", "debug"):
+            if not _NAME.fullmatch(name) and name not in ("retries", "debug"):  # the valid names that are a single word
                 raise ValueError("a line is not of the form name=value; a line that is continued must end with \\")
             if name.endswith(".buffer.bytes") and value == "-1":
                 value = "0"  # the operating system's default is -1 in Java, and 0 in librdkafka
-            found[_FROM_JAVA.get(name, name)] = value
-    return found
+            settings[_FROM_JAVA.get(name, name)] = value
+    return settings

@@ -33,6 +33,7 @@ HANDSHAKE_MS = 10_000
 # The fraction of a SASL session after which the client logs in again, as in Kafka's client.
 RENEW_AT = 0.85
 CORRELATION_ID_MAX = 2**31 - 1
+_NO_VERSIONS = (0, -1)  # the empty (oldest, newest) range of an API that the broker lacks
 SOFTWARE_NAME = "tinykraft"
 SOFTWARE_VERSION = __version__
 
@@ -55,7 +56,6 @@ class RequestUnsupported(RequestFailed):
 
 Outcome = Response | RequestFailed
 OnDone = Callable[[Outcome], None]
-# Yields the requests of a login, is sent their responses, and returns the session's lifetime in ms (0 for unlimited).
 LoginSteps = Generator[Request, Response, int]
 
 
@@ -77,7 +77,7 @@ class _Submitted:
     on_done: OnDone
     deadline_ms: int
     version_max: int
-    answered: bool
+    answered: bool  # whether the broker will send a response
     version: int = 0
     correlation_id: int = 0
 
@@ -85,8 +85,8 @@ class _Submitted:
 @cache
 def response_class(request: type[Request]) -> type[Response]:
     """Return the response class that belongs to a request class."""
-    found: type[Response] = getattr(sys.modules[request.__module__], request.__name__.replace("Request", "Response"))
-    return found
+    response: type[Response] = getattr(sys.modules[request.__module__], request.__name__.replace("Request", "Response"))
+    return response
 
 
 class Exchange:
@@ -125,15 +125,16 @@ class Exchange:
         self._versions: dict[int, tuple[int, int]] | None = None  # the broker's (oldest, newest) version of each API key
         self._login = login
         self._now_ms = now_ms
-        self._login_steps: LoginSteps | None = None
-        self._has_logged_in = self._was_served = False  # served: a request after ApiVersions got its response
+        self._login_steps: LoginSteps | None = None  # set while a login is in progress
+        self._has_logged_in = False
+        self._was_served = False  # whether any request other than the version negotiation has had a response
         # When the next login is due; None for never.
         self._login_at_ms = None if login is None else now_ms()
         self.failure: ConnectionFailed | None = None
 
     def start(self, now_ms: int) -> None:
         """Begin the version negotiation. Call it once, when the socket is connected."""
-        self._handshake(ApiVersionsRequest.VERSIONS[1], now_ms + HANDSHAKE_MS)
+        self._handshake(ApiVersionsRequest.VERSIONS[1], now_ms + HANDSHAKE_MS)  # a message's VERSIONS is (oldest, newest)
 
     def submit(
         self, request: Request, deadline_ms: int, on_done: OnDone, *, version_max: int | None = None, answered: bool = True
@@ -151,11 +152,11 @@ class Exchange:
             on_done(RequestFailed(f"{WAITING_MAX} requests are already waiting for this broker"))
         else:
             self._waiting.append(submitted)
-            self._send_waiting()
+            self._log_in_or_send_queued()
 
     def supports(self, request: type[Request], version: int = 0) -> bool:
         """Whether the broker supports an API in `version` or above; False until its versions are known."""
-        return self._versions is not None and self._versions.get(request.API_KEY, (0, -1))[1] >= version
+        return self._versions is not None and self._versions.get(request.API_KEY, _NO_VERSIONS)[1] >= version
 
     @property
     def ready(self) -> bool:
@@ -189,11 +190,11 @@ class Exchange:
         if self.failure is not None:
             return
         self.failure = ConnectionFailed(reason) if isinstance(reason, str) else reason
-        left = [*self._in_flight, *self._waiting]
+        open_requests = [*self._in_flight, *self._waiting]
         self._in_flight.clear()
         self._waiting.clear()
         self._output = []
-        for submitted in left:
+        for submitted in open_requests:
             submitted.on_done(self.failure)
 
     def closed_by_broker(self) -> None:
@@ -228,7 +229,7 @@ class Exchange:
             except (BadFrame, MalformedMessage) as error:
                 self.fail(f"the response does not follow Kafka's protocol: {error}")
                 return
-            self._send_waiting()
+            self._log_in_or_send_queued()
             # Last, because the callback may send another request.
             submitted.on_done(response)
 
@@ -252,16 +253,16 @@ class Exchange:
         self._send(_Submitted(request, lambda outcome: None, deadline_ms, version, answered=True), version)
 
     def _read_versions(self, submitted: _Submitted, frame: memoryview) -> Response:
-        # A broker that does not know the version responds in version 0, whose first field is the error.
+        """Store the broker's API versions from its ApiVersions response, or ask again in an older version if it refused ours."""
+        # A refusal is encoded in version 0. So read the error code first, which follows the correlation id in every version.
         code = int.from_bytes(frame[4:6], "big", signed=True)
         version = 0 if code == ErrorCode.UNSUPPORTED_VERSION else submitted.version
-        response = codec.decode_prefix(
-            ApiVersionsResponse, version, frame, response_header_size(ApiKey.API_VERSIONS, flexible=True)
-        )[0]
+        body_start = response_header_size(ApiKey.API_VERSIONS, flexible=True)
+        response, _ = codec.decode_prefix(ApiVersionsResponse, version, frame, body_start)
         self._in_flight.popleft()
         if code == ErrorCode.UNSUPPORTED_VERSION and submitted.version > 0:
-            known = {api.api_key: api.max_version for api in response.api_keys}
-            self._handshake(min(known.get(ApiKey.API_VERSIONS, 0), submitted.version - 1), submitted.deadline_ms)
+            max_versions = {api.api_key: api.max_version for api in response.api_keys}
+            self._handshake(min(max_versions.get(ApiKey.API_VERSIONS, 0), submitted.version - 1), submitted.deadline_ms)
             return response
         if code != ErrorCode.NONE:
             raise MalformedMessage(f"ApiVersions failed with error {code}")
@@ -269,17 +270,19 @@ class Exchange:
         return response
 
     def _waits_for_login(self) -> bool:
-        """Return whether requests must wait for a login. Start a due one once nothing is in flight, as a long poll delays it."""
+        """Return whether queued requests must wait because a login is due or in progress, and start a due login if possible."""
         if self._login_steps is not None:
             return True
         if self._login is None or self._login_at_ms is None or self._now_ms() < self._login_at_ms:
             return False
+        # Wait until nothing is in flight, as a long poll would delay the login. An idle connection does not renew its login.
         if self._versions is not None and not self._in_flight and (self._waiting or not self._has_logged_in):
             self._login_steps = self._login.steps()
             self._continue_login(None)
         return True
 
     def _continue_login(self, outcome: Outcome | None) -> None:
+        """Pass the last response (None at the start) to the login's generator, and send the request that it yields next."""
         if self.failure is not None or isinstance(outcome, RequestFailed):
             return
         assert self._login_steps is not None
@@ -288,7 +291,7 @@ class Exchange:
             request = next(self._login_steps) if outcome is None else self._login_steps.send(outcome)
             submitted = _Submitted(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], answered=True)
             self._send(submitted, self._agreed_version(submitted))
-        except StopIteration as end:
+        except StopIteration as end:  # the login has succeeded, and `end.value` is the session's lifetime in ms
             self._login_steps, self._has_logged_in = None, True
             self._login_at_ms = now + int(end.value * RENEW_AT) if end.value > 0 else None
             # Send the queued requests now, or a very short session could require another login first.
@@ -298,14 +301,13 @@ class Exchange:
         except ConnectionFailed as error:
             self.fail(error)
 
-    def _send_waiting(self) -> None:  # like `_send_queued`, but a login that is due comes first
+    def _log_in_or_send_queued(self) -> None:
         if self._login is None or not self._waits_for_login():
             self._send_queued()
 
     def _send_queued(self) -> None:
         while self._versions is not None and self._waiting and len(self._in_flight) < self._in_flight_max:
-            if self._login_steps is not None:
-                # A callback has begun a login.
+            if self._login_steps is not None:  # an `on_done` call in this loop has submitted a request, which started a login
                 return
             submitted = self._waiting.popleft()
             try:
@@ -319,15 +321,17 @@ class Exchange:
     def _agreed_version(self, submitted: _Submitted) -> int:
         assert self._versions is not None
         cls = type(submitted.request)
-        first, last = self._versions.get(cls.API_KEY, (0, -1))
-        version = min(last, submitted.version_max)
-        if version >= first and version >= cls.VERSIONS[0]:
+        broker_min, broker_max = self._versions.get(cls.API_KEY, _NO_VERSIONS)
+        version = min(broker_max, submitted.version_max)
+        if version >= broker_min and version >= cls.VERSIONS[0]:
             return version
         name = cls.__name__.removesuffix("Request")
-        if last < 0:
+        if broker_max < 0:
             raise RequestUnsupported(f"the broker does not support {name}")
-        ours = f"{cls.VERSIONS[0]} to {submitted.version_max}"
-        raise RequestUnsupported(f"the broker supports {name} from version {first} to {last}, this client from {ours}")
+        our_range = f"{cls.VERSIONS[0]} to {submitted.version_max}"
+        raise RequestUnsupported(
+            f"the broker supports {name} from version {broker_min} to {broker_max}, this client from {our_range}"
+        )
 
     def _send(self, submitted: _Submitted, version: int) -> None:
         cls = type(submitted.request)

@@ -15,10 +15,11 @@ from tinykraft_wire.client.properties import BLANKS
 
 FILE_PROPERTY = "java.security.auth.login.config"
 EXAMPLE = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";'
-_FLAGS = ("required", "requisite", "sufficient", "optional")
+_FLAGS = ("required", "requisite", "sufficient", "optional")  # one must follow the class name; which one is ignored
 _QUOTES = "\"'\u201c\u201d\u2018\u2019"
-# A string in double, single or typographic quotes. In `_TOKEN`, "blank" includes comments and stray backslashes.
+# A string in double or single quotes, with backslash escapes, or in typographic double or single quotes, without escapes.
 _STRING = r'"(?:\\.|[^"\\\n])*"' r"|'(?:\\.|[^'\\\n])*'" "|[\u201c\u201d][^\u201d\n]*\u201d|[\u2018\u2019][^\u2019\n]*\u2019"
+# blank: whitespace, stray backslashes or a comment; mark: punctuation; word: any other text that does not open a comment.
 _TOKEN = re.compile(
     rf"(?P<blank>[\s\\{BLANKS}]+|//[^\r\n]*|/\*.*?\*/)|(?P<string>{_STRING})|(?P<mark>[;={{}}])"
     rf"|(?P<word>(?!/\*)[^\s\\;={{}}{_QUOTES}{BLANKS}]+)",
@@ -78,8 +79,8 @@ def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, lis
 def java_system_properties(java_options: str) -> dict[str, str]:
     """Return the `-Dname=value` system properties among the options of a JVM, as in `KAFKA_OPTS`."""
     # The value may be in double quotes, in single quotes or bare, so two of its three groups are empty.
-    found = re.findall(r"""(?:^|[\s"'])-D([^\s=]+)==?(?:"([^"]*)"|'([^']*)'|([^\s"']*))""", java_options)
-    return {name: "".join(value) for name, *value in found}
+    matches = re.findall(r"""(?:^|[\s"'])-D([^\s=]+)==?(?:"([^"]*)"|'([^']*)'|([^\s"']*))""", java_options)
+    return {name: "".join(value) for name, *value in matches}
 
 
 def render_module(name: str, options: Mapping[str, str]) -> str:
@@ -89,31 +90,33 @@ def render_module(name: str, options: Mapping[str, str]) -> str:
 
 
 class _Tokens:
+    """The tokens of a text, which the parser consumes from the front with `skip` (optional) and `take` (mandatory)."""
+
     def __init__(self, text: str) -> None:
         self._text = text
-        self._left: deque[_Token] = deque()
+        self._remaining: deque[_Token] = deque()
         position = 0
         while position < len(text):
-            found = _TOKEN.match(text, position)
-            if found is None:
-                raise JaasError(f"the quote or comment at {self._place(position)} is not closed")
-            if found.lastgroup == "string":
-                self._left.append(_Token("string", _ESCAPE.sub(_unescaped, found[0][1:-1]), position))
-            elif found.lastgroup != "blank":
-                self._left.append(_Token(found["mark"] or "word", found[0], position))
-            position = found.end()
-        self._left.append(_Token("end", "", position))
+            match = _TOKEN.match(text, position)
+            if match is None:
+                raise JaasError(f"the quote or comment at {self._line_and_column(position)} is not closed")
+            if match.lastgroup == "string":
+                self._remaining.append(_Token("string", _ESCAPE.sub(_unescaped, match[0][1:-1]), position))
+            elif match.lastgroup != "blank":
+                self._remaining.append(_Token(match["mark"] or "word", match[0], position))
+            position = match.end()
+        self._remaining.append(_Token("end", "", position))
 
     @property
     def next(self) -> _Token:
-        return self._left[0]
+        return self._remaining[0]
 
     def skip(self, kind: str) -> bool:
         """Return whether the next token is of this kind, and if so consume it, unless it is the end."""
-        found = self.next.kind == kind
-        if found and kind != "end":
-            self._left.popleft()
-        return found
+        is_next = self.next.kind == kind
+        if is_next and kind != "end":
+            self._remaining.popleft()
+        return is_next
 
     def take(self, what: str, *kinds: str) -> str:
         """Consume a token of one of these kinds and return its text, or raise an error that says that `what` was expected."""
@@ -123,14 +126,15 @@ class _Tokens:
         return token.text
 
     def error(self, what: str) -> JaasError:
-        return JaasError(f"at {self._place(self.next.position)}, expected {what}; an entry looks like {EXAMPLE}")
+        return JaasError(f"at {self._line_and_column(self.next.position)}, expected {what}; an entry looks like {EXAMPLE}")
 
-    def _place(self, position: int) -> str:
+    def _line_and_column(self, position: int) -> str:
         line, column = self._text.count("\n", 0, position) + 1, position - self._text.rfind("\n", 0, position)
         return f"line {line}, column {column}"
 
 
 def _module(tokens: _Tokens) -> LoginModule:
+    """Parse one entry: `CLASS FLAG name=value ... ;`."""
     name = tokens.take("the class of a login module", "word")
     if tokens.next.text.lower() not in _FLAGS:
         raise tokens.error("the word required")
@@ -148,19 +152,20 @@ def _unwrapped(text: str) -> str:
     text = text.strip(BLANKS + "\r\n")
     if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'":
         text = text[1:-1]
-    return re.sub(r'\\(["\\])', r"\1", text) if re.match(r'[^"\']*=\s*\\"', text) else text
+    has_escaped_quotes = re.match(r'[^"\']*=\s*\\"', text)  # the first quoted value begins with \" instead of "
+    return re.sub(r'\\(["\\])', r"\1", text) if has_escaped_quotes else text
 
 
-def _unescaped(found: re.Match[str]) -> str:
-    escaped = found[1]
+def _unescaped(match: re.Match[str]) -> str:
+    escaped = match[1]
     return chr(int(escaped, 8)) if escaped[0] in "01234567" else _ESCAPED.get(escaped, escaped)
 
 
 def _expanded(value: str, system_properties: Mapping[str, str]) -> str:
-    def replacement(found: re.Match[str]) -> str:
-        if found[1] not in system_properties:
+    def replacement(match: re.Match[str]) -> str:
+        if match[1] not in system_properties:
             # Otherwise the placeholder itself would become the password.
             raise JaasError("a value has a placeholder ${…} that no -Dname=value in KAFKA_OPTS defines")
-        return system_properties[found[1]]
+        return system_properties[match[1]]
 
     return re.sub(r"\$\{([^${}]+)\}", replacement, value)

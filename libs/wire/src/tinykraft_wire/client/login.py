@@ -22,7 +22,7 @@ MECHANISMS = (PLAIN, *SCRAMS, OAUTHBEARER)
 # Eight times Kafka's maximum. Without a limit, a malicious broker could make the client compute for minutes.
 ITERATIONS_ACCEPTED_MAX = 1 << 17
 _BASE64 = rb"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)?"
-_SERVER_FIRST = re.compile(rb"r=([^,]+),s=(%b),i=([0-9]{1,9})(?:,.*)?" % _BASE64, re.DOTALL)  # nonce, salt, iterations
+_SERVER_FIRST = re.compile(rb"r=(?P<nonce>[^,]+),s=(?P<salt>%b),i=(?P<iterations>[0-9]{1,9})(?:,.*)?" % _BASE64, re.DOTALL)
 Tokens = Generator[bytes, bytes, None]
 
 
@@ -35,6 +35,7 @@ class SaslLogin(ABC):
     def tokens(self) -> Tokens: ...
 
     def steps(self) -> LoginSteps:
+        """Yield the requests of one login, receive their responses, and return the session's lifetime in ms."""
         handshake = yield SaslHandshakeRequest(mechanism=self.mechanism)
         assert isinstance(handshake, SaslHandshakeResponse)
         if handshake.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
@@ -74,19 +75,20 @@ class ScramLogin(SaslLogin):
     username: str
     password: str = field(repr=False)
     nonce: Callable[[], str] = field(repr=False)
-    # Caches the salted password with its salt and iterations, which are the same on all brokers.
+    # Caches ((salt, iterations), salted password). Deriving it is slow, and all brokers send the same salt and iterations.
     _salted: tuple[tuple[bytes, int], bytes] | None = field(default=None, init=False, repr=False)
 
     def tokens(self) -> Tokens:
-        scram, nonce = SCRAMS[self.mechanism], self.nonce()
+        # RFC 5802's attributes: n is the user, r the nonce, c the channel binding, p the client's proof, and v the broker's.
+        scram = SCRAMS[self.mechanism]
+        nonce = self.nonce()
         client_first = f"n={escape_name(self.username)},r={nonce}".encode(errors="surrogateescape")
-        server_first = yield b"n,," + client_first
-        found = _SERVER_FIRST.fullmatch(server_first)
-        if found is None or not found[1].startswith(nonce.encode()):
+        server_first = yield b"n,," + client_first  # "n,," is the GS2 header that declines channel binding
+        challenge = _SERVER_FIRST.fullmatch(server_first)
+        if challenge is None or not challenge["nonce"].startswith(nonce.encode()):
             raise LoginFailed("the broker's challenge does not follow SCRAM")
-        salted = self._salted_password(base64.b64decode(found[2]), int(found[3]))
-        # "biws" is the GS2 header "n,," in base64.
-        client_final = b"c=biws,r=" + found[1]
+        salted = self._salted_password(base64.b64decode(challenge["salt"]), int(challenge["iterations"]))
+        client_final = b"c=biws,r=" + challenge["nonce"]  # "biws" is the GS2 header in base64
         auth_message = b",".join((client_first, server_first, client_final))
         server_final = yield client_final + b",p=" + base64.b64encode(scram.proof(salted, auth_message))
         expected = b"v=" + base64.b64encode(scram.sign(scram.server_key(salted), auth_message))
@@ -96,10 +98,10 @@ class ScramLogin(SaslLogin):
     def _salted_password(self, salt: bytes, iterations: int) -> bytes:
         if not ITERATIONS_MIN <= iterations <= ITERATIONS_ACCEPTED_MAX:
             raise LoginFailed(f"the broker asks for {iterations} iterations, not {ITERATIONS_MIN} to {ITERATIONS_ACCEPTED_MAX}")
-        known = self._salted
-        if known is None or known[0] != (salt, iterations):
-            known = self._salted = (salt, iterations), SCRAMS[self.mechanism].salted_password(self.password, salt, iterations)
-        return known[1]
+        cache = self._salted
+        if cache is None or cache[0] != (salt, iterations):
+            cache = self._salted = (salt, iterations), SCRAMS[self.mechanism].salted_password(self.password, salt, iterations)
+        return cache[1]
 
 
 @dataclass
@@ -115,7 +117,7 @@ class BearerLogin(SaslLogin):
         if token is None:
             raise ConnectionFailed("there is no access token yet")
         pairs = "".join(f"{name}={value}\x01" for name, value in {"auth": f"Bearer {token}", **self.extensions}.items())
-        if (yield f"n,,\x01{pairs}\x01".encode()):
-            # A non-empty reply is an error. The broker fails the login once the client has acknowledged it.
+        error_reply = yield f"n,,\x01{pairs}\x01".encode()  # the GS2 header and the pairs, separated by \x01
+        if error_reply:  # the broker fails the login only after the client has acknowledged the error with \x01
             yield b"\x01"
             raise LoginFailed("the broker does not accept the access token")

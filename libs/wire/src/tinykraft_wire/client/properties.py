@@ -20,8 +20,10 @@ _MARKS = (
 # What counts as whitespace: Java's three characters, Unicode's special spaces, direction and byte order marks, and DOS's EOF.
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
-_LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)  # name, separator, value
-# An ASCII `name=` shows that a file is not UTF-16. It must start a line, because Chinese text in UTF-16 can have the same bytes.
+# Group 1 is the name, up to the first unescaped `=`, `:` or blank. Group 2 is the value, which follows that separator.
+_LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
+# A setting's name (7 or more characters) and `=` in single bytes, which shows that a file is not UTF-16. Chinese text in UTF-16
+# can have such bytes by chance, so the name must follow the file's start (and a UTF-8 byte order mark), or a newline.
 _NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
@@ -46,28 +48,29 @@ def decode(data: bytes, name: str) -> str:
 def _wide_encoding(data: bytes) -> str | None:
     """Detect UTF-16 or UTF-32. Without a byte order mark, UTF-16 shows by the zero byte in each ASCII character."""
     if _NARROW_NAME.search(data):
-        # Also for a file that mixes UTF-8 and UTF-16 lines. The caller can detect that by the zero bytes in the decoded text.
+        # A file that mixes UTF-8 and UTF-16 lines ends here too. The caller can detect it by the zero bytes in the decoded text.
         return None
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding
-    first, second = data[0::2].count(0), data[1::2].count(0)
-    if abs(first - second) <= 1:
+    even_zeros, odd_zeros = data[0::2].count(0), data[1::2].count(0)
+    if abs(even_zeros - odd_zeros) <= 1:  # a single stray zero byte is no evidence
         return None
-    return "utf-16-be" if first > second else "utf-16-le"
+    return "utf-16-be" if even_zeros > odd_zeros else "utf-16-le"
 
 
 def parse_properties(text: str) -> dict[str, str]:
     """Parse properties, with comments, continued lines, escapes, and `=`, `:` or a space as separator. Values are stripped."""
-    found: dict[str, str] = {}
+    properties: dict[str, str] = {}
     for line in _logical_lines(text):
         parts = _LINE.fullmatch(line)
         assert parts is not None, "the pattern takes any line"
-        value = parts.group(2).rstrip(BLANKS)
+        raw_name, raw_value = parts.groups()
+        value = raw_value.rstrip(BLANKS)
         if _ends_in_escape(value):  # the first trailing space is escaped, so keep it
-            value = parts.group(2)[: len(value) + 1]
-        found[_unescaped(parts.group(1))] = _unescaped(value)
-    return found
+            value = raw_value[: len(value) + 1]
+        properties[_unescaped(raw_name)] = _unescaped(value)
+    return properties
 
 
 def _logical_lines(text: str) -> Iterator[str]:
@@ -78,7 +81,7 @@ def _logical_lines(text: str) -> Iterator[str]:
         if pending is None and (not line or line.startswith(_COMMENTS)):
             continue
         if line.rstrip(BLANKS).endswith((",\\", ", \\")):
-            # Treat it as a continued list with trailing whitespace, since nobody means an escaped space as the last item.
+            # Java would read a backslash and a trailing space as an escaped space. After a comma, a continued list is meant.
             line = line.rstrip(BLANKS)
         line = (pending or "") + line
         pending = line[:-1] if _ends_in_escape(line) else None
@@ -93,19 +96,19 @@ def _ends_in_escape(text: str) -> bool:
 
 
 def _unescaped(text: str) -> str:
-    def replacement(found: re.Match[str]) -> str:
-        escaped = found.group(1)
+    def replacement(match: re.Match[str]) -> str:
+        escaped = match.group(1)
         return chr(int(escaped[1:], 16)) if len(escaped) > 1 else _ESCAPED.get(escaped, escaped)
 
-    # Java escapes a character beyond U+FFFF as two surrogates.
+    # Java escapes a character beyond U+FFFF as two surrogates. The round trip through UTF-16 joins them.
     return _ESCAPE.sub(replacement, text).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
 def render_properties(values: Mapping[str, str]) -> str:
     """Format properties as ASCII lines that Java and `parse_properties` can read. Names are not escaped."""
 
-    def escaped(found: re.Match[str]) -> str:
-        return "".join(f"\\u{unit}" for unit in found.group().encode("utf-16-be").hex(" ", 2).split())
+    def escaped(match: re.Match[str]) -> str:  # one \uXXXX for each UTF-16 code unit
+        return "".join(f"\\u{unit}" for unit in match.group().encode("utf-16-be").hex(" ", 2).split())
 
-    unsafe = re.compile(r"[^!-~]|\\")
+    unsafe = re.compile(r"[^!-~]|\\")  # anything but visible ASCII, and the backslash
     return "".join(f"{name}={unsafe.sub(escaped, value)}\n" for name, value in values.items())

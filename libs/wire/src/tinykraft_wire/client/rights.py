@@ -19,7 +19,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 
 TIMEOUT_S = 5.0
 CLIENT_ID = "rights"
-# The last version that asks for a single key.
+# The last version of FindCoordinator that names one group in `key`; later versions take a list.
 FIND_COORDINATOR_VERSION = 3
 # The last version that reports the authorized operations on a group that does not exist.
 DESCRIBE_GROUPS_VERSION = 5
@@ -52,7 +52,7 @@ def missing_rights(bootstrap_servers: str, security: ClientSecurity, needed: Col
             raise LoginFailed(f"cannot log in at {host}:{port}: {error}") from None
         except (OSError, ValueError, RequestFailed) as error:
             failures.append(f"{server.strip()}: {error}")
-        else:
+        else:  # a right is missing if the bit of its operation is not set
             return [right for right in needed if not granted.get((right.resource_type, right.name), _ALL) & bits(right.operation)]
     raise ConnectionFailed(f"no broker answers with security.protocol={security.protocol} ({'; '.join(failures)})")
 
@@ -68,26 +68,28 @@ def _granted(
     names = sorted({right.name for right in needed if right.resource_type == ResourceType.TOPIC})
     topics = [MetadataRequestTopic(name=name) for name in names]
     request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
-    with suppress(RequestUnsupported):  # before Kafka 2.3
+    with suppress(RequestUnsupported):  # brokers before Kafka 2.3 report no operations, so all count as granted
         for topic in connection.ask(request, MetadataResponse).topics:
             yield (ResourceType.TOPIC, topic.name or ""), _operations(topic.error_code, topic.topic_authorized_operations)
         for group in sorted({right.name for right in needed if right.resource_type == ResourceType.GROUP}):
-            yield (ResourceType.GROUP, group), _on_group(connection, security, group)
+            yield (ResourceType.GROUP, group), _group_operations(connection, security, group)
 
 
-def _on_group(connection: BlockingConnection, security: ClientSecurity, group: str) -> int:
-    found = connection.ask(FindCoordinatorRequest(key=group), FindCoordinatorResponse, version_max=FIND_COORDINATOR_VERSION)
-    if found.error_code != ErrorCode.NONE:
-        return _operations(found.error_code, _ALL)
+def _group_operations(connection: BlockingConnection, security: ClientSecurity, group: str) -> int:
+    """Ask a group's coordinator for the authorized operations. If it cannot be found or reached, all count as granted."""
+    lookup = connection.ask(FindCoordinatorRequest(key=group), FindCoordinatorResponse, version_max=FIND_COORDINATOR_VERSION)
+    if lookup.error_code != ErrorCode.NONE:
+        return _operations(lookup.error_code, _ALL)
     request = DescribeGroupsRequest(groups=[group], include_authorized_operations=True)
-    with suppress(OSError, ConnectionFailed), _connect(found.host, found.port, security) as coordinator:
-        for described in coordinator.ask(request, DescribeGroupsResponse, version_max=DESCRIBE_GROUPS_VERSION).groups:
-            return _operations(described.error_code, described.authorized_operations)
+    with suppress(OSError, ConnectionFailed), _connect(lookup.host, lookup.port, security) as coordinator:
+        for description in coordinator.ask(request, DescribeGroupsResponse, version_max=DESCRIBE_GROUPS_VERSION).groups:
+            return _operations(description.error_code, description.authorized_operations)
     return _ALL
 
 
 def _operations(error_code: int, reported: int) -> int:
+    """Return the granted operations: none after an authorization error, and all if the response does not tell."""
     if error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
         return 0
-    # A client that gets a response may at least describe, so an empty bit field means that the broker does not report it.
+    # Without an error, at least DESCRIBE is granted. So a bit field that is not positive only means that nothing was reported.
     return reported if error_code == ErrorCode.NONE and reported > 0 else _ALL

@@ -1,7 +1,7 @@
 """Turns a Kafka client's properties into its TLS context and SASL login. It accepts Java's property names and librdkafka's.
 
 The properties are validated before anything connects. An error names the setting, and never includes a secret. Properties that
-are not about security are ignored. The module `ssl` is imported only if TLS is used.
+are not about security are ignored. `spelling` translates between the two sets of names. `ssl` is imported only for TLS.
 """
 
 import os
@@ -79,8 +79,8 @@ class ClientSecurity:
             from tinykraft_wire.tls.failures import explain  # noqa: PLC0415
 
             if isinstance(error, ssl.SSLError):
-                is_cut = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
-                return (ConnectionFailed if is_cut else LoginFailed)(explain(error))
+                is_disconnect = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
+                return (ConnectionFailed if is_disconnect else LoginFailed)(explain(error))
         return ConnectionFailed(str(error.strerror or error))
 
 
@@ -114,18 +114,18 @@ def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
 def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     """Translate the security properties to settings for confluent-kafka. Raises SecurityError if they cannot be used."""
     protocol = _protocol(properties)
-    found = {"security.protocol": protocol}
+    settings = {"security.protocol": protocol}
     try:
         if protocol.startswith("SASL_"):
-            found |= _sasl_settings(properties)
-            _check_for_librdkafka(found)
-            if unsigned := _unsigned_tokens(properties, found):
-                found |= unsigned.for_librdkafka()
+            settings |= _sasl_settings(properties)
+            _check_for_librdkafka(settings)
+            if unsigned := _unsigned_tokens(properties, settings):
+                settings |= unsigned.for_librdkafka()
         if protocol.endswith("SSL"):
-            found |= spelling.tls_for_librdkafka(properties)
+            settings |= spelling.tls_for_librdkafka(properties)
     except ValueError as error:
         raise SecurityError(str(error)) from None
-    return found
+    return settings
 
 
 def _protocol(properties: Mapping[str, str]) -> str:
@@ -150,6 +150,7 @@ def _read_text(path: str | os.PathLike[str]) -> str:
 
 
 def _login_module(properties: Mapping[str, str]) -> jaas.LoginModule | None:
+    """Return the JAAS entry in `sasl.jaas.config`. Without it and `sasl.username`, use the JAAS file's section `KafkaClient`."""
     if text := properties.get("sasl.jaas.config", "").strip():
         try:
             return jaas.parse_module(text)
@@ -160,14 +161,14 @@ def _login_module(properties: Mapping[str, str]) -> jaas.LoginModule | None:
 
 def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
     """Return the SASL settings under librdkafka's flat names, including the options of the JAAS entry."""
-    found = spelling.sasl_for_librdkafka(properties, _login_module(properties))
-    if "sasl.mechanism" not in found:
+    settings = spelling.sasl_for_librdkafka(properties, _login_module(properties))
+    if "sasl.mechanism" not in settings:
         raise SecurityError(f"sasl.mechanism is missing; set it to one of {', '.join(MECHANISMS)}")
-    return found
+    return settings
 
 
 def _unsigned_tokens(properties: Mapping[str, str], settings: Mapping[str, str]) -> UnsignedTokens | None:
-    """Return the source of unsigned tokens, or None unless the properties ask for them. A token endpoint takes precedence."""
+    """Return a maker of unsigned JWTs, for test brokers, if the properties ask for them and name no token endpoint."""
     if settings["sasl.mechanism"] != OAUTHBEARER or spelling.TOKEN_URL in settings:
         return None
     module = _login_module(properties)

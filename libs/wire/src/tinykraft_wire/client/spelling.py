@@ -33,19 +33,20 @@ _ONLY_LIBRDKAFKA_TLS = (
 def sasl_for_librdkafka(properties: Mapping[str, str], module: LoginModule | None) -> dict[str, str]:
     """Return the SASL settings under librdkafka's names. `module` is the client's JAAS entry, if it has one."""
     options = module.options if module is not None else {}
-    found = {name: value for name, value in properties.items() if name.startswith(_ONLY_LIBRDKAFKA_SASL)}
+    settings = {name: value for name, value in properties.items() if name.startswith(_ONLY_LIBRDKAFKA_SASL)}
     if module is not None and (mechanism := _MECHANISM_OF_MODULE.get(module.name.rpartition(".")[2])):
-        found["sasl.mechanism"] = mechanism
+        settings["sasl.mechanism"] = mechanism
     extensions = [f"{key.removeprefix('extension_')}={value}" for key, value in options.items() if key.startswith("extension_")]
     if extensions:
-        found["sasl.oauthbearer.extensions"] = ",".join(extensions)
+        settings["sasl.oauthbearer.extensions"] = ",".join(extensions)
     for name, (aliases, option_names) in _SASL.items():
-        given = [*(properties.get(alias) for alias in (name, *aliases)), *(options.get(option) for option in option_names)]
-        if value := next(filter(None, given), None):
-            found[name] = value.strip().upper() if name == "sasl.mechanism" else value
-    if TOKEN_URL in found:
-        found["sasl.oauthbearer.method"] = "oidc"
-    return found
+        # The first value that is set wins: under librdkafka's name, under an alias, or in the JAAS entry.
+        candidates = [*(properties.get(alias) for alias in (name, *aliases)), *(options.get(option) for option in option_names)]
+        if value := next(filter(None, candidates), None):
+            settings[name] = value.strip().upper() if name == "sasl.mechanism" else value
+    if TOKEN_URL in settings:
+        settings["sasl.oauthbearer.method"] = "oidc"  # librdkafka uses the token endpoint only with this method
+    return settings
 
 
 def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
@@ -55,8 +56,8 @@ def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
-    """Return the `ssl.*` settings under Java's names, for `tls.contexts`. Raises ValueError if that is impossible."""
-    found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafka_only(name)}
+    """Return the `ssl.*` settings under Java's names, for building an SSL context. Raises ValueError if that is impossible."""
+    settings = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafka_only(name)}
     if "ssl.crl.location" in properties:
         raise ValueError("ssl.crl.location is not supported")
 
@@ -69,33 +70,33 @@ def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str])
         return "\n".join(read_text(str(file)) for file in files)
 
     if trusted := pem("ca"):
-        found = _without(found, "ssl.truststore.") | {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": trusted}
+        settings = _without(settings, "ssl.truststore.") | {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": trusted}
     chain, key = pem("certificate"), pem("key")
-    if chain or key:
-        found = _without(found, "ssl.keystore.")
-        found |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key or chain}
-    if found.get(HOST_CHECK, "").strip().lower() == "none":
-        found[HOST_CHECK] = ""
-    return found
+    if chain or key:  # without a separate key, the certificate's PEM text must contain the key too
+        settings = _without(settings, "ssl.keystore.")
+        settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key or chain}
+    if settings.get(HOST_CHECK, "").strip().lower() == "none":  # no host name check: "none" in librdkafka, and empty in Java
+        settings[HOST_CHECK] = ""
+    return settings
 
 
 def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     """Return the TLS settings under librdkafka's names, with Java's stores as PEM text. Raises ValueError if that fails."""
     from tinykraft_wire.tls.stores import pem_of  # noqa: PLC0415 - only a client with TLS needs it
 
-    found = {name: value for name, value in properties.items() if _is_librdkafka_only(name)}
-    java = dict(properties)
-    if any(name.startswith("ssl.ca.") for name in found):
-        java = _without(java, "ssl.truststore.")
-    if any(name.startswith("ssl.certificate.") for name in found):
-        java = _without(java, "ssl.keystore.")
-    stores = pem_of(java)
+    settings = {name: value for name, value in properties.items() if _is_librdkafka_only(name)}
+    java_settings = dict(properties)  # a Java store is dropped if librdkafka's settings for the same purpose are present
+    if any(name.startswith("ssl.ca.") for name in settings):
+        java_settings = _without(java_settings, "ssl.truststore.")
+    if any(name.startswith("ssl.certificate.") for name in settings):
+        java_settings = _without(java_settings, "ssl.keystore.")
+    stores = pem_of(java_settings)  # reads the truststore and the keystore
     texts = {"ssl.ca.pem": stores.trusted, "ssl.certificate.pem": stores.chain, "ssl.key.pem": stores.key}
     texts["ssl.key.password"] = stores.key_password or properties.get("ssl.key.password", "")
-    found |= {name: text for name, text in texts.items() if text}
+    settings |= {name: text for name, text in texts.items() if text}
     if HOST_CHECK in properties:
-        found[HOST_CHECK] = properties[HOST_CHECK].strip().lower() or "none"
-    return found
+        settings[HOST_CHECK] = properties[HOST_CHECK].strip().lower() or "none"
+    return settings
 
 
 def _is_librdkafka_only(name: str) -> bool:

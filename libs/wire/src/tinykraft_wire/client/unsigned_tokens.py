@@ -17,7 +17,7 @@ _ENABLE, _CONFIG = "enable.sasl.oauthbearer.unsecure.jwt", "sasl.oauthbearer.con
 
 @dataclass(frozen=True)
 class UnsignedTokens:
-    """The claims and lifetime of a client's unsigned tokens. Raises ValueError if they name no user."""
+    """The claims and lifetime of a client's unsigned tokens. `user_claim` and `scope_claim` are keys of `claims`."""
 
     claims: Mapping[str, Any]
     user_claim: str
@@ -35,27 +35,30 @@ class UnsignedTokens:
     @classmethod
     def from_jaas(cls, options: Mapping[str, str]) -> "UnsignedTokens | None":
         """Read the `unsecuredLogin*` options of a JAAS entry, if it has any. Raises ValueError if one is invalid."""
-        if not (own := _with_prefix(options, "unsecuredLogin")):
+        if not (login_options := _with_prefix(options, "unsecuredLogin")):
             return None
-        claims: dict[str, Any] = _with_prefix(own, "StringClaim_")
-        claims |= {name: _number(options, f"unsecuredLoginNumberClaim_{name}") for name in _with_prefix(own, "NumberClaim_")}
-        # The first character of a list is its separator.
-        claims |= {name: text[1:].split(text[0]) if text[1:] else [] for name, text in _with_prefix(own, "ListClaim_").items()}
+        claims: dict[str, Any] = _with_prefix(login_options, "StringClaim_")
+        claims |= {
+            name: _number(options, f"unsecuredLoginNumberClaim_{name}") for name in _with_prefix(login_options, "NumberClaim_")
+        }
+        for name, text in _with_prefix(login_options, "ListClaim_").items():
+            separator, items = text[:1], text[1:]  # as in ",read,write"
+            claims[name] = items.split(separator) if items else []
         if claims.keys() & {"iat", "exp"}:
             raise ValueError("the claims iat and exp cannot be set in sasl.jaas.config; set unsecuredLoginLifetimeSeconds")
-        user_claim, scope_claim = own.get("PrincipalClaimName") or "sub", own.get("ScopeClaimName") or "scope"
+        user_claim, scope_claim = login_options.get("PrincipalClaimName") or "sub", login_options.get("ScopeClaimName") or "scope"
         lifetime_s = _number(options, "unsecuredLoginLifetimeSeconds")
-        return cls(claims, user_claim, scope_claim, lifetime_s, _with_prefix(own, "Extension_"))
+        return cls(claims, user_claim, scope_claim, lifetime_s, _with_prefix(login_options, "Extension_"))
 
     @classmethod
     def from_librdkafka(cls, properties: Mapping[str, str]) -> "UnsignedTokens | None":
         """Read `sasl.oauthbearer.config`, if unsigned tokens are enabled. Raises ValueError if it is invalid."""
         if properties.get(_ENABLE, "").strip().lower() != "true":
             return None
-        own = {name: value for name, _, value in (pair.partition("=") for pair in properties.get(_CONFIG, "").split())}
-        user_claim, scope_claim = own.get("principalClaimName", "sub"), own.get("scopeClaimName", "scope")
-        claims = {user_claim: own.get("principal"), scope_claim: own.get("scope", "").replace(",", " ").split()}
-        return cls(claims, user_claim, scope_claim, _number(own, "lifeSeconds"), _with_prefix(own, "extension_"))
+        config = {name: value for name, _, value in (pair.partition("=") for pair in properties.get(_CONFIG, "").split())}
+        user_claim, scope_claim = config.get("principalClaimName", "sub"), config.get("scopeClaimName", "scope")
+        claims = {user_claim: config.get("principal"), scope_claim: config.get("scope", "").replace(",", " ").split()}
+        return cls(claims, user_claim, scope_claim, _number(config, "lifeSeconds"), _with_prefix(config, "extension_"))
 
     def for_librdkafka(self) -> dict[str, str]:
         """Return the settings with which librdkafka makes these tokens. Raises ValueError if it cannot."""
@@ -67,12 +70,13 @@ class UnsignedTokens:
             "scope": ",".join(scope) if isinstance(scope, list) else str(scope),
             "lifeSeconds": f"{self.lifetime_s:.0f}",
         } | {f"extension_{name}": value for name, value in self.extensions.items()}
-        if self.claims.keys() - {self.user_claim, self.scope_claim} or " " in "".join(pairs.values()):
+        other_claims = self.claims.keys() - {self.user_claim, self.scope_claim}
+        if other_claims or " " in "".join(pairs.values()):
             raise ValueError("librdkafka's unsigned tokens have only a user and scopes, and no spaces; change sasl.jaas.config")
         return {_ENABLE: "true", _CONFIG: " ".join(f"{name}={value}" for name, value in pairs.items() if value)}
 
     def token(self) -> str:
-        """Return a new token. It has no `iat`, for which a broker whose clock is a little behind would refuse it."""
+        """Return `HEADER.PAYLOAD.` with an empty signature. `iat` is omitted, or a broker with a slow clock would refuse it."""
         parts = ({"alg": "none"}, {**self.claims, "exp": time.time() + self.lifetime_s})
         return "".join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
 
@@ -81,6 +85,7 @@ class UnsignedTokens:
 
 
 def _with_prefix(options: Mapping[str, str], prefix: str) -> dict[str, str]:
+    """Return the options whose names have the prefix, with the prefix removed."""
     return {name.removeprefix(prefix): value for name, value in options.items() if name.startswith(prefix)}
 
 

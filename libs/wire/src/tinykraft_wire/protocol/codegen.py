@@ -25,7 +25,7 @@ FIXED = {  # each fixed-size wire type, with its `struct` format code and its si
     "float64": ("d", 8),
     "uuid": ("16s", 16),
 }
-elements_left = [ELEMENTS_MAX]  # the current message's budget, in a list so that `codec` can reset it in place
+elements_left = [ELEMENTS_MAX]  # array elements that the current message may still have; a list, so `codec` can reset it
 _fields_of_code: dict[str, list[str]] = {}  # a generated function's file name -> the field of each of its lines
 
 
@@ -99,27 +99,28 @@ def size_min(kind: Any, version: int, flexible: bool) -> int:
     """Return the fewest bytes of a value. `kind` is a type's name or a struct class; `flexible` versions use varint lengths."""
     if kind in FIXED:
         return FIXED[kind][1]
-    if isinstance(kind, str):
+    if isinstance(kind, str):  # an empty string, byte string or array consists of its length alone
         if flexible:
             return 1
         return 2 if kind == "string" else 4
-    total = 1 if flexible else 0
+    total = 1 if flexible else 0  # a flexible struct ends with the count of its tagged fields
     for field in kind.FIELDS:
         if version in field.versions and field.tag is None:
             nullable_struct = not isinstance(field.kind, str) and version in field.nullable
-            total += 1 if nullable_struct else size_min(field.kind, version, flexible)
-    return max(total, 1)
+            total += 1 if nullable_struct else size_min(field.kind, version, flexible)  # a null struct is one byte
+    return max(total, 1)  # never 0, or any number of elements would pass `take_elements`' size check
 
 
 def field_of(error: BaseException) -> str | None:
     """Return the `Class.field` whose generated line raised an error, by searching its traceback."""
-    found, trace = None, error.__traceback__
+    field = None
+    trace = error.__traceback__
     while trace is not None:
-        lines = _fields_of_code.get(trace.tb_frame.f_code.co_filename)
-        if lines is not None and trace.tb_lineno - 1 < len(lines):
-            found = lines[trace.tb_lineno - 1] or found
+        line_fields = _fields_of_code.get(trace.tb_frame.f_code.co_filename)
+        if line_fields is not None and trace.tb_lineno - 1 < len(line_fields):
+            field = line_fields[trace.tb_lineno - 1] or field  # the innermost line that belongs to a field wins
         trace = trace.tb_next
-    return found
+    return field
 
 
 class Source:
@@ -129,7 +130,7 @@ class Source:
         self.file_name = f"<{purpose} {cls.__module__}.{cls.__qualname__} v{version}>"
         self.lines: list[str] = []
         self.fields: list[str] = []
-        self.names: dict[str, Any] = {
+        self.names: dict[str, Any] = {  # the globals of the generated function
             "read_uvarint": read_uvarint,
             "write_uvarint": write_uvarint,
             "take_elements": take_elements,
@@ -151,14 +152,14 @@ class Source:
         self.names[key] = value
         return key
 
-    def temporary(self, hint: str) -> str:
+    def temporary(self, hint: str) -> str:  # returns a new name for a local variable
         self._temporaries += 1
         return f"{hint}{self._temporaries}"
 
     def compile(self) -> Any:
         _fields_of_code[self.file_name] = self.fields
         exec(compile("\n".join(self.lines), self.file_name, "exec"), self.names)  # noqa: S102 - made of our own declarations
-        return self.names["function"]
+        return self.names["function"]  # the generated source always defines a function of this name
 
 
 def fixed_struct(fields: list[Field]) -> struct.Struct:

@@ -34,11 +34,11 @@ class _Decoder:
         source = self.source
         source.add(0, "def function(b, p, end):")
         source.add(1, f"o = new({source.name(self.cls, 'cls')})")
-        source.names["new"] = self.cls.__new__
+        source.names["new"] = self.cls.__new__  # skips `__init__`, because every field is assigned below
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
         self._untagged(1, [f for f in present if f.tag is None])
         for field in self.cls.FIELDS:
-            if field not in present or field.tag is not None:
+            if field not in present or field.tag is not None:  # a tagged field may be absent from the bytes
                 self._default(field, f"o.{field.name}")
         if self.flexible:
             self._tagged([f for f in present if f.tag is not None])
@@ -56,21 +56,21 @@ class _Decoder:
         elif field.kind == "array":
             source.add(1, f"{target} = []")
         else:
-            made = source.temporary("made")
-            source.add(1, f"{target} = {made} = new({source.name(field.kind, 'cls')})")
+            instance = source.temporary("made")
+            source.add(1, f"{target} = {instance} = new({source.name(field.kind, 'cls')})")
             for inner in field.kind.FIELDS:
-                self._default(inner, f"{made}.{inner.name}")
+                self._default(inner, f"{instance}.{inner.name}")
 
     def _untagged(self, indent: int, fields: list[Field]) -> None:
         """Emit reads of the fields in order. Adjacent fixed-size fields share one `struct.unpack_from`."""
         index = 0
         while index < len(fields):
-            together = []
+            fixed_fields = []
             while index < len(fields) and fields[index].kind in FIXED:
-                together.append(fields[index])
+                fixed_fields.append(fields[index])
                 index += 1
-            if together:
-                self._fixed(indent, together)
+            if fixed_fields:
+                self._fixed(indent, fixed_fields)
             if index < len(fields):
                 self._value(indent, fields[index], f"o.{fields[index].name}")
                 index += 1
@@ -111,7 +111,7 @@ class _Decoder:
         source, length = self.source, self.source.temporary("n")
         if self.flexible:
             source.add(indent, f"{length} = b[p]", label)
-            source.add(indent, f"if {length} < 128: p += 1", label)
+            source.add(indent, f"if {length} < 128: p += 1", label)  # the usual one-byte varint is read inline
             source.add(indent, "else:", label)
             source.add(indent + 1, f"{length}, p = read_uvarint(b, p)", label)
             if kind == "string":
@@ -124,6 +124,7 @@ class _Decoder:
         return length
 
     def _length_prefixed(self, indent: int, kind: str, nullable: bool, target: str, label: str) -> None:
+        """Emit a read of a string, bytes or record batches. Length -1 means null, and records stay a slice of the buffer."""
         source = self.source
         length = self._length(indent, kind, label)
         # Records may be null in every version.
@@ -132,11 +133,12 @@ class _Decoder:
             source.add(indent, "else:", label)
             indent += 1
         source.add(indent, f"if not 0 <= {length} <= end - p: refuse_length({label!r}, {length}, end - p)", label)
-        made = {"string": f"str(b[p:p + {length}], 'utf-8')", "bytes": f"bytes(b[p:p + {length}])"}
-        source.add(indent, f"{target} = {made.get(kind, f'b[p:p + {length}]')}", label)
+        conversions = {"string": f"str(b[p:p + {length}], 'utf-8')", "bytes": f"bytes(b[p:p + {length}])"}
+        source.add(indent, f"{target} = {conversions.get(kind, f'b[p:p + {length}]')}", label)
         source.add(indent, f"p += {length}", label)
 
     def _array(self, indent: int, field: Field, target: str) -> None:
+        """Emit a read of an array. `take_elements` rejects a length that the remaining bytes or the element limit rule out."""
         source, label = self.source, self._label(field)
         length = self._length(indent, "array", label)
         if self.version in field.nullable:
@@ -144,9 +146,9 @@ class _Decoder:
             source.add(indent, "else:", label)
             indent += 1
         element = field.element
-        least = size_min(element, self.version, self.flexible)
-        source.add(indent, f"if {length}: take_elements({length}, {least}, end - p, {label!r})", label)
-        if element in FIXED and element != "uuid":
+        element_bytes_min = size_min(element, self.version, self.flexible)
+        source.add(indent, f"if {length}: take_elements({length}, {element_bytes_min}, end - p, {label!r})", label)
+        if element in FIXED and element != "uuid":  # numbers are unpacked with one call
             code, size = FIXED[element]
             unpack = source.name(struct.unpack_from, "unpack")
             source.add(indent, f"{target} = list({unpack}('>%d{code}' % {length}, b, p))", label)
@@ -156,7 +158,7 @@ class _Decoder:
         source.add(indent, f"{items} = []", label)
         source.add(indent, f"for _ in range({length}):", label)
         if element == "uuid":
-            source.add(indent + 1, "if end - p < 16: raise IndexError", label)
+            source.add(indent + 1, "if end - p < 16: raise IndexError", label)  # `codec` reports it as a truncated message
             source.add(indent + 1, f"{item} = read_uuid(bytes(b[p:p + 16]))", label)
             source.add(indent + 1, "p += 16", label)
         elif isinstance(element, str):
@@ -174,7 +176,7 @@ class _Decoder:
         source.add(1, "p += 1", label)
         source.add(1, "if count:", label)
         source.add(2, "if count > 127: count, p = read_uvarint(b, p - 1)", label)
-        source.add(2, f"take_elements(count, 2, end - p, {label!r})", label)
+        source.add(2, f"take_elements(count, 2, end - p, {label!r})", label)  # a tag and a size take at least 2 bytes
         source.add(2, "last = -1", label)
         source.add(2, "for _ in range(count):", label)
         for name in ("tag", "size"):
@@ -182,13 +184,14 @@ class _Decoder:
             source.add(3, f"if {name} < 128: p += 1", label)
             source.add(3, f"else: {name}, p = read_uvarint(b, p)", label)
         source.add(3, f"if tag <= last or size > end - p: refuse_length({label!r}, size, end - p)", label)
+        # `end` is narrowed to the field's end while the field is read. `whole` keeps the real end, and `last` the previous tag.
         source.add(3, "last, start, whole = tag, p, end", label)
         source.add(3, "end = p + size", label)
         for number, field in enumerate(fields):
             source.add(3, f"{'el' if number else ''}if tag == {field.tag}:", label)
             self._value(4, field, f"o.{field.name}")
             source.add(4, f"if p != end: refuse_length({self._label(field)!r}, size, p - start)", label)
-        source.add(3, "p, end = end, whole", label)
+        source.add(3, "p, end = end, whole", label)  # moves past the field, even if its tag is unknown
 
 
 def fixed_code(kind: str) -> Any:

@@ -42,7 +42,7 @@ class _Encoder:
         source.add(0, "def function(o, parts):")
         source.add(1, "out = parts[-1]")
         for field in self.cls.FIELDS:
-            if self.version not in field.versions and not field.ignorable:
+            if self.version not in field.versions and not field.ignorable:  # only an ignorable value may be dropped silently
                 self._refuse_if_set(field)
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
         self._untagged([f for f in present if f.tag is None])
@@ -55,27 +55,28 @@ class _Encoder:
 
     def _differs(self, field: Field, value: str) -> str:
         """Return an expression that tests whether `value` differs from the field's default. Structs are compared inline."""
-        if isinstance(field.kind, str) or field.nullable is not NEVER:
+        if isinstance(field.kind, str) or field.nullable is not NEVER:  # anything but a struct that cannot be null
             default = self.source.name(field.default_value(), "default")
             return f"({value} is not {default} and {value} != {default})"
         return "(" + " or ".join(self._differs(inner, f"{value}.{inner.name}") for inner in field.kind.FIELDS) + ")"
 
     def _refuse_if_set(self, field: Field) -> None:
-        # An array that is nullable in other versions counts as unset both when it is empty and when it is None.
-        unset = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
-        self.source.add(1, f"if {unset}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
+        """Emit a check that raises if a field that this version lacks is set. An array that is None also counts as unset."""
+        is_set = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
+        self.source.add(1, f"if {is_set}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
 
     def _untagged(self, fields: list[Field]) -> None:
+        """Emit writes of the fields in order. Adjacent fixed-size fields share one `struct.pack`."""
         index = 0
         while index < len(fields):
-            together = []
+            fixed_fields = []
             while index < len(fields) and fields[index].kind in FIXED:
-                together.append(fields[index])
+                fixed_fields.append(fields[index])
                 index += 1
-            if together:
-                values = ", ".join(self._fixed_value(field.kind, f"o.{field.name}") for field in together)
-                pack = self.source.name(fixed_struct(together).pack, "pack")
-                self.source.add(1, f"out += {pack}({values})", self._label(together[0]))
+            if fixed_fields:
+                values = ", ".join(self._fixed_value(field.kind, f"o.{field.name}") for field in fixed_fields)
+                pack = self.source.name(fixed_struct(fixed_fields).pack, "pack")
+                self.source.add(1, f"out += {pack}({values})", self._label(fixed_fields[0]))
             if index < len(fields):
                 self._value(1, fields[index], f"o.{fields[index].name}")
                 index += 1
@@ -97,13 +98,13 @@ class _Encoder:
         else:
             encoder = source.name(build_encoder(field.kind, self.version, self.flexible), "encode")
             if nullable:
-                # In a tagged field Kafka marks null with 0, elsewhere with -1.
+                # A byte precedes a nullable struct: 1 if it is present. Null is 0 in a tagged field, and -1 (255) elsewhere.
                 source.add(indent, f"if {value} is None: out.append({255 if field.tag is None else 0})", label)
                 source.add(indent, "else:", label)
                 indent += 1
                 source.add(indent, "out.append(1)", label)
             source.add(indent, f"{encoder}({value}, parts)", label)
-            if holds_records(field.kind):
+            if holds_records(field.kind):  # the nested encoder may have started a new buffer
                 source.add(indent, "out = parts[-1]", label)
 
     def _length(self, indent: int, kind: str, length: str, label: str) -> None:
@@ -119,7 +120,7 @@ class _Encoder:
             source.add(indent, f"out += {pack}({length})", label)
 
     def _null(self, indent: int, kind: str, label: str) -> None:
-        literal = b"\0" if self.flexible else (b"\xff\xff" if kind == "string" else b"\xff\xff\xff\xff")
+        literal = b"\0" if self.flexible else (b"\xff\xff" if kind == "string" else b"\xff\xff\xff\xff")  # the length -1
         self.source.add(indent, f"out += {literal!r}", label)
 
     def _length_prefixed(self, indent: int, kind: str, nullable: bool, value: str, label: str) -> None:
@@ -181,15 +182,15 @@ class _Encoder:
         """Emit writes of the tagged fields that differ from their defaults, in the order of their tags."""
         source = self.source
         if not fields:
-            source.add(1, "out.append(0)")
+            source.add(1, "out.append(0)")  # the count of tagged fields
             return
-        source.add(1, "tags = []")
+        source.add(1, "tags = []")  # each field is encoded into a buffer of its own, because its size must precede it
         for field in sorted(fields, key=lambda field: field.tag or 0):
             label = self._label(field)
             source.add(1, f"if {self._differs(field, f'o.{field.name}')}:", label)
             source.add(2, "out = bytearray()", label)
             source.add(2, f"tags.append(({field.tag}, out))", label)
-            source.add(2, "parts, outer = [out], parts", label)
+            source.add(2, "parts, outer = [out], parts", label)  # nested encoders write to `parts[-1]`, so swap `parts` too
             self._value(2, field, f"o.{field.name}")
             source.add(2, "parts = outer", label)
         source.add(1, "out = parts[-1]")

@@ -23,9 +23,9 @@ class MessageType(type):
         namespace["FIELDS"] = tuple(fields.values())
         # `_values` gets the field values for `__eq__`. Without fields it gets the class, so that all instances are equal.
         namespace["_values"] = attrgetter(*(fields or ("__class__",)))
-        made = super().__new__(cls, name, bases, namespace)
-        made._describe(**options)  # type: ignore[attr-defined]
-        return made
+        new_class = super().__new__(cls, name, bases, namespace)
+        new_class._describe(**options)  # type: ignore[attr-defined]
+        return new_class
 
     def __init__(cls, name: str, bases: tuple[type, ...], namespace: dict[str, Any], **options: Any) -> None:
         super().__init__(name, bases, namespace)
@@ -96,20 +96,25 @@ class Record(Message):
 
 
 def _compile_constructor(cls: type[Struct]) -> Any:
-    # Generates `__init__`. Its global `_d_NAME` is a field's default, or a factory if the declared default is `...`.
+    """Generate the class's `__init__`, with a keyword for each field, and install and return it.
+
+    Its global `_d_NAME` is the field's default. A declared default of `...` asks for a new list or struct in each instance, and
+    `_d_NAME` is then the factory.
+    """
     namespace: dict[str, Any] = {}
     parameters, body = [], []
     for field in cls.FIELDS:
-        name, shared = field.name, field.default is not ...
-        namespace[f"_d_{name}"] = field.default if shared else list if field.kind == "array" else field.kind
-        if shared:
+        name = field.name
+        if field.default is not ...:
+            namespace[f"_d_{name}"] = field.default
             parameters.append(f"{name}=_d_{name}")
             body.append(f" self.{name} = {name}")
         else:
-            # Each instance gets a fresh list or struct. If the field is nullable, the factory, not None, marks an omitted value.
-            left_out = f"_d_{name}" if field.nullable.first <= field.nullable.last else "None"
-            parameters.append(f"{name}={left_out}")
-            body.append(f" self.{name} = {name} if {name} is not {left_out} else _d_{name}()")
+            namespace[f"_d_{name}"] = list if field.kind == "array" else field.kind
+            is_nullable = field.nullable.first <= field.nullable.last  # the range of versions that allow null is not empty
+            sentinel = f"_d_{name}" if is_nullable else "None"  # marks an omitted argument; None cannot if it is a valid value
+            parameters.append(f"{name}={sentinel}")
+            body.append(f" self.{name} = {name} if {name} is not {sentinel} else _d_{name}()")
     star = ", *, " if parameters else ""
     source = f"def __init__(self{star}{', '.join(parameters)}):\n" + ("\n".join(body) or " pass")
     exec(source, namespace)  # noqa: S102 - made of our own declarations

@@ -18,23 +18,26 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
 
     The consumer needs `enable.partition.eof`, or it would wait forever in a range that ends with transaction markers.
     """
-    left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}  # the unfinished ones, with their ends
-    consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in left])
+    ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}  # unfinished partitions only
+    consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in ends])
     try:
         received_at = time.monotonic()
-        while left:
+        while ends:
             message = consumer.poll(POLL_SECONDS)
             if message is None:
                 if time.monotonic() - received_at > timeout_seconds:
-                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"nothing came from {sorted(left)}"))
+                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"nothing came from {sorted(ends)}"))
                 continue
-            if (error := message.error()) is not None and not is_end(message):
+            if (error := message.error()) is not None and not is_end(message):  # `is_end`: an end-of-partition (EOF) event
                 raise KafkaException(error)
-            partition, offset = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
-            if error is None and offset < left.get(partition, 0):
+            partition = (str(message.topic()), int(message.partition() or 0))
+            offset = int(message.offset() or 0)
+            end = ends.get(partition, 0)  # 0 for a finished partition, so that its further records are skipped
+            if error is None and offset < end:
                 yield partition, message
                 received_at = time.monotonic()
-            if (offset + 1 if error is None else offset) >= left.get(partition, 0):  # an EOF event has the next offset already
-                left.pop(partition, None)
+            next_offset = offset + 1 if error is None else offset  # an EOF event already carries the next offset
+            if next_offset >= end:
+                ends.pop(partition, None)
     finally:
         consumer.unassign()

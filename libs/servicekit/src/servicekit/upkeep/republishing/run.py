@@ -1,9 +1,11 @@
 """Republishes a service's database: its current state goes to Kafka as events, between a begin mark and an end mark.
 
-This repairs a fault (log and database disagree), or lets a purge delete the older log. A mark is a record in every partition.
+A republish repairs a fault: the Kafka log and the database disagree, as the `Examiner` finds out. It is also the first step of a
+purge, which then deletes the older log to erase deleted data. A mark is a special record that is written to every partition.
+
 The begin mark is written before any row is read, so every change is either in the rows or after the mark. Rows are read under
-their locks and published through the outbox (or `bulk`, in a purge), so each key keeps its order during concurrent writes. A
-killed run needs no cleanup: a begin mark without an end mark is ignored, and the next run starts over.
+their locks and published through the outbox table, which the relay sends to Kafka, so each key keeps its order during concurrent
+writes. A killed run needs no cleanup: a begin mark without an end mark is ignored, and the next run starts over.
 """
 
 import sqlite3
@@ -41,7 +43,7 @@ from servicekit.upkeep.republishing.tables import Publisher, Table, configured_p
 BATCH_ROWS = 50
 # A transaction may lose a deadlock, or wait too long for a lock.
 TRIES_MAX = 3
-# How long the relay may send nothing; longer than the election of a leader and the lease of a killed relay.
+# The run fails if the relay sends nothing for this time. It outlasts a leader election, and the takeover from a killed relay.
 RELAY_SECONDS = 60.0
 POLL_SECONDS = 0.02
 # A callback that gets the number of finished records and rows, and their total.
@@ -75,10 +77,11 @@ def republish(
     progress: Progress = lambda done, total: None,
     consumed: bulk.Consumed | None = None,
 ) -> Result:
-    """Republish this service. Raises RepublishFailed if it is refused or cannot finish. An exception of `progress` ends it.
+    """Republish this service. Raises RepublishFailed if it is refused or cannot finish. `progress` may raise to abort it.
 
-    A `routine` run refuses to repair a fault. Given `consumed` (how far consumers have read), it sends what they already have
-    straight to Kafka. `accept_loss` republishes even if the log is all that is left of a lost database.
+    A `routine` run is one for a purge, and refuses to repair a fault. If it is given `consumed` (how far consumers have read),
+    events that consumers have already applied bypass the outbox, which is faster (see `bulk`). After the database was lost, a
+    republish would delete the rows that only the log still has, so it is refused without `accept_loss`.
     """
     publisher = configured_publisher()
     if publisher is None:
@@ -107,11 +110,13 @@ class _Run:
         self._done = self._total = 0
 
     def run(self, standing: LogStanding, consumed: bulk.Consumed | None) -> Result:
-        # What waits in the outbox belongs before the mark: it may have a text that was deleted since.
+        """Write the begin mark, publish every row, and write the end mark. `standing` has the recorded fault, if any."""
+        # Unsent events may contain text that was deleted since. Wait for them, so that they land in the log that a purge deletes.
         self._wait_until_sent(OutboxEvent.objects.aggregate(last=Max("id"))["last"] or 0)
-        self._result.run, self._result.fault = now(), standing.fault
+        self._result.run = now()
+        self._result.fault = standing.fault
         self._result.begins = self._mark(marks.BEGAN)
-        if standing.fault:
+        if standing.fault:  # the offsets that the database has stored are unreliable, so reset them to the begin mark
             standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
         starts = self._read_log(consumed)  # fills `_summary` with the log's newest version of each row
         if consumed is None:
@@ -129,8 +134,8 @@ class _Run:
         return self._result
 
     def _mark(self, mark_type: str) -> dict[Partition, int]:
-        repaired = {"fault": self._result.fault} if self._result.fault else {}
-        mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **repaired)
+        fault_field = {"fault": self._result.fault} if self._result.fault else {}
+        mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **fault_field)
         return marks.write(self._producer, self._examiner.topic_ids, mark)
 
     def _advance(self, count: int) -> None:
@@ -141,17 +146,17 @@ class _Run:
         """Summarize the log, and return the offsets at which it begins."""
         with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
             ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
-            # A new leader may report an end offset before the mark.
+            # A newly elected leader may report an end offset that is too low, so read at least up to the begin mark.
             ranges = {
                 partition: range(ranges[partition].start, max(ranges[partition].stop, begin))
                 for partition, begin in self._result.begins.items()
             }
             rows = sum(model._default_manager.count() for table in self._publisher.tables for model in table.models)
             self._total = rows + sum(map(len, ranges.values()))
-            with closing(records(consumer, ranges)) as found:
-                for partition, message in found:
+            with closing(records(consumer, ranges)) as log_records:
+                for partition, message in log_records:
                     is_applied = consumed is None or consumed.has(partition, int(message.offset() or 0))
-                    with suppress(UnknownType, BadEvent):
+                    with suppress(UnknownType, BadEvent):  # `_summary` also serves as the set of event types to accept
                         self._summary.take(open_record(message, self._summary), is_applied=is_applied)
                     self._advance(1)
         return {partition: offsets.start for partition, offsets in ranges.items()}
@@ -161,35 +166,37 @@ class _Run:
             for ids in self._batches(table, bulk.BATCH_ROWS):
                 sender.prepare()
                 self._remove_when_sent(self._publish_batch(table, ids, sender))
-                if not sender.confirm():
+                if not sender.confirm():  # waits for Kafka's acknowledgements
                     # An event failed or came late. Repeat the batch through the outbox, so that each row's newest state is last.
                     self._remove_when_sent(self._publish_batch(table, ids))
                 self._advance(len(ids))
-        sender.record_positions()
+        sender.record_positions()  # stores the last offsets in the database, as the relay does
 
     def _publish_table(self, table: Table) -> None:
         """Publish a table in batches. At most two are in the outbox at a time, so that they hardly delay live events."""
-        waiting: list[int] = []
+        previous_rows: list[int] = []
         for ids in self._batches(table, BATCH_ROWS):
-            written = self._publish_batch(table, ids)
-            self._remove_when_sent(waiting)
-            waiting = written
+            new_rows = self._publish_batch(table, ids)
+            self._remove_when_sent(previous_rows)
+            previous_rows = new_rows
             self._advance(len(ids))
-        self._remove_when_sent(waiting)
+        self._remove_when_sent(previous_rows)
 
     def _batches(self, table: Table, size: int) -> Iterator[list[int]]:
         """Yield all row ids that the database or the log has, in ascending batches."""
-        after = 0
+        last_id = 0
         while True:
-            found = set(self._summary.ids(table, after, size))
+            candidates = set(self._summary.ids(table, last_id, size))
             for model in table.models:
-                found.update(model._default_manager.filter(pk__gt=after).order_by("pk").values_list("pk", flat=True)[:size])
-            ids = sorted(found)[:size]
+                candidates.update(
+                    model._default_manager.filter(pk__gt=last_id).order_by("pk").values_list("pk", flat=True)[:size]
+                )
+            ids = sorted(candidates)[:size]
             if ids:
                 yield ids
             if len(ids) < size:
                 return
-            after = ids[-1]
+            last_id = ids[-1]
 
     def _publish_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None = None) -> list[int]:
         """Publish these rows, with retries after a deadlock or lock timeout. Return the ids of the new outbox rows."""
@@ -199,10 +206,13 @@ class _Run:
         return self._try_batch(table, ids, sender)
 
     def _try_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None) -> list[int]:
-        logged, run = self._summary.logged(table, ids), self._result.run
-        with unit_of_work():
+        """Publish the rows in one transaction. `sender` takes the events that only repeat the log, and the outbox the rest."""
+        logged = self._summary.logged(table, ids)  # each row's state in the log; `restate` flags those that differ
+        run = self._result.run
+        with unit_of_work():  # a database transaction
             restated = list(table.restate(logged))  # locks the rows, and returns their state as (event, time or None)
-            # Never go back in time, even if the clock does: rankings would count later views and likes for a post's first day.
+            # Rankings use a post's counts on its first day. If the clock was set back, current counts could be dated to that
+            # day, so the events are never dated earlier than the log's latest event.
             present = max(now(), run, self._summary.latest)
             rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
             if sender is not None:
@@ -217,7 +227,7 @@ class _Run:
         return [row.id for row in rows]
 
     def _remove_when_sent(self, row_ids: Sequence[int]) -> None:
-        """Delete these outbox rows once they are sent. Otherwise the outbox would hold a copy of the database for a day."""
+        """Delete these outbox rows once they are sent. Sent rows are normally kept for a day, and would double the database."""
         if row_ids:
             self._wait_until_sent(max(row_ids))
             with write_lock():
@@ -225,14 +235,14 @@ class _Run:
 
     def _wait_until_sent(self, last_id: int) -> None:
         unsent = OutboxEvent.objects.filter(sent_at__isnull=True, id__lte=last_id)
-        before, moved_at = None, time.monotonic()
+        last_count, changed_at = None, time.monotonic()
         while count := unsent.count():
-            if count != before:
-                before, moved_at = count, time.monotonic()
-            elif time.monotonic() - moved_at > RELAY_SECONDS:
+            if count != last_count:
+                last_count, changed_at = count, time.monotonic()
+            elif time.monotonic() - changed_at > RELAY_SECONDS:
                 raise RepublishFailed(
                     f"{count} events were not sent within {RELAY_SECONDS:g} s. "
                     f"The worker of {service_name()} must run, and `manage.py outbox` shows what Kafka refuses"
                 )
-            self._advance(0)
+            self._advance(0)  # gives the progress callback a chance to abort
             time.sleep(POLL_SECONDS)

@@ -14,8 +14,9 @@ from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, Logge
 
 # Events with larger numbers are ignored: no service's columns can hold them, so no service has published them.
 NUMBER_MAX = 2**63 - 2
-# `tbl` is an index into the tables, and `keep` the fields for a deletion event. `first` has each counter's value at the end of
-# its first day, which rankings use. `unapplied` lists the rows with an event that a consumer may have missed.
+# `tbl` is an index into the `Summary`'s tables, and `id` a row's id. `keep` is JSON with the fields that are needed to publish
+# the row's deletion. `first` has each counter's value (`number`) at the end of the first day on which it changed: popular posts
+# are ranked by that value. `unapplied` lists the rows with an event that a consumer may have missed.
 _SCHEMA = """
     CREATE TABLE newest (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
@@ -40,11 +41,11 @@ _READ = """
 
 
 class Summary:
-    """The newest version of each part of each row in the log, in a temporary SQLite file. Raises sqlite3.Error without room."""
+    """The newest version of each part of each row in the log, in a temporary SQLite file. A full disk raises sqlite3.Error."""
 
     def __init__(self, tables: Sequence[Table]) -> None:
         self._tables = tables
-        self._database = sqlite3.connect("")
+        self._database = sqlite3.connect("")  # the empty name creates a temporary file
         self._database.executescript(_SCHEMA)
         # The latest time of any event that was added.
         self.latest = datetime.fromtimestamp(0, UTC)
@@ -58,18 +59,20 @@ class Summary:
 
     def take(self, event: Envelope, *, is_applied: bool = True) -> None:
         """Add an event of the log. `is_applied` is false if a consumer may have missed it."""
-        version, self.latest = event.aggregateversion or 0, max(self.latest, event.time)
-        for number, table in enumerate(self._tables):
+        version = event.aggregateversion or 0
+        self.latest = max(self.latest, event.time)
+        for table_index, table in enumerate(self._tables):
             if event.type not in table.types:
                 continue
-            fact = table.fact(event.type, event.data)
+            fact = table.fact(event.type, event.data)  # which part of which row the event describes, and its value
             if max(fact.row_id, version, fact.value if fact.is_count else 0) > NUMBER_MAX:
                 continue
-            key = (number, fact.row_id, fact.part)
+            key = (table_index, fact.row_id, fact.part)
             self._database.execute(_UPSERT_NEWEST, (*key, version, fact.digest, json.dumps(fact.keep)))
             if not is_applied:
-                self._database.execute("INSERT OR IGNORE INTO unapplied VALUES (?, ?)", (number, fact.row_id))
-            # An event of an earlier republish restates the total, and does not mean that anything was counted on that day.
+                self._database.execute("INSERT OR IGNORE INTO unapplied VALUES (?, ?)", (table_index, fact.row_id))
+            # `republished` is the start of the earlier republish that sent the event. Such an event only repeats the total, so it
+            # says nothing about the first day, unless it is backdated: then it carries the first day's count.
             if fact.is_count and (event.republished is None or event.time < event.republished):
                 self._database.execute(
                     _UPSERT_FIRST_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value)
@@ -78,7 +81,7 @@ class Summary:
     def ids(self, table: Table, after: int, limit: int) -> list[int]:
         """Return up to `limit` row ids above `after` that occur in the log, in ascending order."""
         query = "SELECT DISTINCT id FROM newest WHERE tbl = ? AND id > ? ORDER BY id LIMIT ?"
-        return [found for (found,) in self._database.execute(query, (self._tables.index(table), after, limit))]
+        return [row_id for (row_id,) in self._database.execute(query, (self._tables.index(table), after, limit))]
 
     def logged(self, table: Table, ids: Sequence[int]) -> dict[int, Logged]:
         """Return what the log has for each id. `ids` must be sorted, and include every id of the log within their range."""
@@ -88,7 +91,7 @@ class Summary:
             row_id for (row_id,) in self._database.execute("SELECT id FROM unapplied WHERE tbl = ? AND id BETWEEN ? AND ?", span)
         }
         rows = self._database.execute(_READ, span)
-        for row_id, part, version, digest, keep, time, *count in rows:
-            first = Count(datetime.fromisoformat(time), *count) if time is not None else None
-            parts[row_id][part] = LoggedPart(version, digest, json.loads(keep), first)
-        return {row_id: Logged(table, found, is_applied=row_id not in unapplied) for row_id, found in parts.items()}
+        for row_id, part, version, digest, keep, first_time, first_version, first_number in rows:
+            count = Count(datetime.fromisoformat(first_time), first_version, first_number) if first_time is not None else None
+            parts[row_id][part] = LoggedPart(version, digest, json.loads(keep), count)
+        return {row_id: Logged(table, row_parts, is_applied=row_id not in unapplied) for row_id, row_parts in parts.items()}

@@ -22,8 +22,8 @@ from django.utils.module_loading import import_string
 from servicekit.envelope import KINDS, SOURCES
 from servicekit.outbox.publishing import NewEvent, now
 
-# Popular posts are ranked by their counts (views, likes) at the end of their first day. So for this many days, which is longer
-# than rankings are kept, that earlier count is republished as well as the current one.
+# Popular posts are ranked by their counts (views, likes) at the end of their first day. While that day is less than FIRST_DAYS
+# ago, its count is republished in addition to the current count. Rankings are kept for a shorter time.
 FIRST_DAYS = 9
 # This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""
@@ -57,7 +57,7 @@ def is_recent(time: datetime) -> bool:
     return now() - time < timedelta(days=FIRST_DAYS)
 
 
-class Count(NamedTuple):
+class Count(NamedTuple):  # a counter's value (`number`) and version after its change at `time`
     time: datetime
     version: int
     number: int
@@ -66,14 +66,15 @@ class Count(NamedTuple):
 def first_count(times: Iterable[datetime]) -> Count | None:
     """Return a counter's value at the end of its first day, given the sorted times of its increments.
 
-    Undone increments are missing from `times`. The count also serves as the version: a lower bound, as each increment raised it.
+    `times` lacks increments that were undone, such as withdrawn likes. So the counter's version on that day is unknown, and its
+    value is used instead. That is never too high, because each increment raised the version.
     """
-    found = None
+    count = None
     for number, time in enumerate(times, start=1):
-        if found is not None and day_of(time) != day_of(found.time):
+        if count is not None and day_of(time) != day_of(count.time):
             break
-        found = Count(time, number, number)
-    return found
+        count = Count(time, number, number)
+    return count
 
 
 def first_counts(rows: QuerySet[Any], group_field: str) -> dict[int, Count | None]:
@@ -84,7 +85,7 @@ def first_counts(rows: QuerySet[Any], group_field: str) -> dict[int, Count | Non
 
 @dataclass(frozen=True)
 class LoggedPart:
-    """The newest state of one part of a row in the log. `first` is its count at the end of the first day that has one."""
+    """The newest state of one part of a row in the log. For a counter, `first` is its value at the end of its first day."""
 
     version: int
     digest: str
@@ -94,7 +95,7 @@ class LoggedPart:
 
 def fact_of(table: "Table", event: NewEvent) -> Fact:
     """Return the fact in a new event, after converting it to the newest schema version, as was done with the log's events."""
-    kind = KINDS.get(event.type)
+    kind = KINDS.get(event.type)  # the type's registered schema, whose `upcast` returns (version, data)
     return table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
 
 
@@ -112,30 +113,33 @@ class Logged:
     def version_for(self, *events: NewEvent) -> int:
         """Return the version to publish these events with: their own, or a higher one if the log is newer or differs."""
         assert isinstance(events[0].aggregate, tuple)
-        own = version = events[0].aggregate[1]  # `aggregate` is the row's (id, version)
+        row_version = version = events[0].aggregate[1]  # `aggregate` is the row's (id, version)
         for event in events:
             fact = fact_of(self._table, event)
             in_log = self.parts.get(fact.part)
-            if in_log is not None and (in_log.version > own or (in_log.version == own and in_log.digest != fact.digest)):
-                version, self.is_corrected = max(version, in_log.version + 1), True
+            if in_log is None:
+                continue
+            if in_log.version > row_version or (in_log.version == row_version and in_log.digest != fact.digest):
+                version = max(version, in_log.version + 1)  # consumers apply only a version above the one that they have
+                self.is_corrected = True
         return version
 
     def note_deletion(self, deletion: NewEvent) -> bool:
         """Record that the database lacks this row, and return whether the deletion still has to be published."""
         fact = fact_of(self._table, deletion)
-        self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest
+        self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest  # equal: deleted in the log too
         return self.is_gone
 
     def first(self, part: str, own: Count | None) -> Count | None:
-        """Return a part's count at the end of its first day, from the log or the database (`own`), or None if it is old."""
+        """Return a part's count at the end of its first day, from the log or the database (`own`), while it is recent."""
         in_log = self.parts.get(part)
-        known = [count for count in (in_log.first if in_log is not None else None, own) if count is not None]
-        found = min(known, key=lambda count: (day_of(count.time), -count.version), default=None)  # earliest day, then newest
-        return found if found is not None and is_recent(found.time) else None
+        counts = [count for count in (in_log.first if in_log is not None else None, own) if count is not None]
+        first_day = min(counts, key=lambda count: (day_of(count.time), -count.version), default=None)  # earliest day, then newest
+        return first_day if first_day is not None and is_recent(first_day.time) else None
 
 
 class Restated(NamedTuple):
-    """An event to republish. Without a time it describes the current state."""
+    """An event to republish. With a `time` it is backdated, for a first day's count; without, it has the current state."""
 
     event: NewEvent
     time: datetime | None = None

@@ -1,7 +1,8 @@
 """A worker component that detects when the Kafka log or the database has been lost, truncated or restored to an older state.
 
 Such a fault is only a warning in /readyz: the worker stays ready, and writes go on. An INCOMPLETE mark (a special record) is also
-written to every partition, so that no consumer rebuilds its read model from that Kafka log.
+written to every partition, so that no consumer rebuilds its read model from that Kafka log. The `Examiner` does the comparison
+and records the fault in the database. The worker calls `run` in a thread, and `problem` and `warning` for each /readyz request.
 """
 
 import logging
@@ -36,12 +37,12 @@ class LogWatch:
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
         self._warning: str | None = None
-        # The fault and the topics that this process has written marks for.
+        # The (time of the fault, topic ids) for which this process last wrote the mark, so that it is written only once.
         self._marked: object = None
         self._health_was_checked = False
 
     def problem(self) -> str | None:
-        """Always None: the relay reports outages."""
+        """Never make the worker unready: another component, the outbox relay, already reports when Kafka is down."""
         return None
 
     def warning(self) -> str | None:
@@ -55,14 +56,15 @@ class LogWatch:
                 with closing(Examiner(self._publisher)) as examiner:
                     while not stop.is_set():
                         close_old_connections()
-                        before = examiner.ranges
-                        if self.check(examiner):
-                            self._pause(stop, is_idle=examiner.ranges == before and self._warning is None)
+                        previous_ranges = examiner.ranges  # the offsets that each partition had
+                        if self.check(examiner):  # an unfinished examination continues without a pause
+                            self._pause(stop, is_idle=examiner.ranges == previous_ranges and self._warning is None)
             except (KafkaException, TopicMissing, Error) as error:
                 log.debug("the log was not compared with the database: %s", error)
                 stop.wait(INTERVAL_SECONDS)
 
     def _pause(self, stop: threading.Event, *, is_idle: bool) -> None:
+        """Wait for INTERVAL_SECONDS. If idle, wait on until /readyz is requested or IDLE_INTERVAL_SECONDS have passed."""
         until = time.monotonic() + IDLE_INTERVAL_SECONDS
         while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._health_was_checked and time.monotonic() < until:
             pass
@@ -72,21 +74,21 @@ class LogWatch:
         """Examine the log, and return whether its end was reached. Raises the errors of `Examiner.examine`."""
         try:
             is_done = examiner.examine(READING_SECONDS)
-        finally:
+        finally:  # a recorded fault is reported even while Kafka is unreachable
             standing = position_table.standing()  # the database row in which the examiner records a fault
             warning = position_table.describe(standing)
             if warning is not None and warning != self._warning:
                 log.error("%s", warning)
             self._warning = warning
         # A lost database gets no mark, because the log is then the only copy, and rebuilds should use it.
-        if standing.noticed_at is not None and standing.fault != Fault.LOST_DATABASE:
-            to_mark = (standing.noticed_at, examiner.topic_ids)
-            if to_mark != self._marked:
+        if standing.noticed_at is not None and standing.fault != Fault.LOST_DATABASE:  # `noticed_at` is set during a fault
+            incident = (standing.noticed_at, examiner.topic_ids)
+            if incident != self._marked:
                 mark = marks.make(
                     marks.INCOMPLETE, self._publisher.source, standing.noticed_at, reason=position_table.cause(standing)
                 )
                 marks.write(make_producer(), examiner.topic_ids, mark)
-                self._marked = to_mark
+                self._marked = incident
         return is_done
 
 

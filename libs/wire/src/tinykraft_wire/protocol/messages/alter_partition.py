@@ -27,8 +27,6 @@ class TopicData(Struct):
 
 
 class AlterPartitionRequest(Request, key=56, versions="2-3", flexible="0+", listeners=("controller",)):
-    """The new ISR of partitions."""
-
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)
     topics: list[TopicData] = array(TopicData)

@@ -15,8 +15,6 @@ class AlterShareGroupOffsetsRequestTopic(Struct):
 
 
 class AlterShareGroupOffsetsRequest(Request, key=91, versions="0", flexible="0+", listeners=("broker",)):
-    """The new start offsets."""
-
     group_id: str = string()
     topics: list[AlterShareGroupOffsetsRequestTopic] = array(AlterShareGroupOffsetsRequestTopic)
 

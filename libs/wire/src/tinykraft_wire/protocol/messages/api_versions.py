@@ -17,8 +17,6 @@ class ApiVersionsRequest(
         "controller",
     ),
 ):
-    """The client's name and version."""
-
     client_software_name: str = string("3+", ignorable=True)
     client_software_version: str = string("3+", ignorable=True)
 

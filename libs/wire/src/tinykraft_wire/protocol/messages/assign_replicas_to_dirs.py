@@ -19,8 +19,6 @@ class DirectoryData(Struct):
 
 
 class AssignReplicasToDirsRequest(Request, key=73, versions="0", flexible="0+", listeners=("controller",)):
-    """The replicas of each directory."""
-
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)
     directories: list[DirectoryData] = array(DirectoryData)

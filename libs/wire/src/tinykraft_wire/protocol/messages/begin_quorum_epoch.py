@@ -26,8 +26,6 @@ class LeaderEndpoint(Struct):
 
 
 class BeginQuorumEpochRequest(Request, key=53, versions="0-1", flexible="1+", listeners=("controller",)):
-    """The leader and its epoch."""
-
     cluster_id: str | None = string(nullable="0+", default=None)
     voter_id: int = int32("1+", default=-1, ignorable=True)
     topics: list[TopicData] = array(TopicData)

@@ -6,12 +6,12 @@ Version 1 names failed log directories. The tagged field `log_ends` is tinykraft
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int16, int32, int64, uuid_
 
-# The last tag of one byte. Kafka numbers its own from 0 without gaps.
+# The highest tag that fits into one byte. Kafka numbers its own tags upwards from 0, so they will not collide with it.
 LOG_ENDS_TAG = 127
 
 
 class ReplicaLogEnd(Struct):
-    """Where a replica's log ends while its partition has no leader. `last_epoch` is that of its last record, -1 without one."""
+    """Where a replica's log ends while its partition has no leader. `last_epoch` is its last record's leader epoch, or -1."""
 
     topic_id: UUID = uuid_()
     partition_index: int = int32()
@@ -30,7 +30,7 @@ class BrokerHeartbeatRequest(Request, key=63, versions="0-2", flexible="0+", lis
     want_shut_down: bool = boolean()
     offline_log_dirs: list[UUID] = array(uuid_, "1+", tag=0)
     cordoned_log_dirs: list[UUID] | None = array(uuid_, "2+", nullable="2+", default=None, tag=1)
-    # Null from a broker that never reports any.
+    # Null if the broker does not implement this field.
     log_ends: list[ReplicaLogEnd] | None = array(ReplicaLogEnd, nullable="0+", default=None, tag=LOG_ENDS_TAG)
 
 

@@ -21,8 +21,6 @@ class Feature(Struct):
 
 
 class BrokerRegistrationRequest(Request, key=62, versions="0-4", flexible="0+", listeners=("controller",)):
-    """A broker with its endpoints and features."""
-
     broker_id: int = int32()
     cluster_id: str = string()
     incarnation_id: UUID = uuid_()
@@ -35,8 +33,6 @@ class BrokerRegistrationRequest(Request, key=62, versions="0-4", flexible="0+", 
 
 
 class BrokerRegistrationResponse(Response, key=62, versions="0-4", flexible="0+"):
-    """The broker's epoch."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     broker_epoch: int = int64(default=-1)

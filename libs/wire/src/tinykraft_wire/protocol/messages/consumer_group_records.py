@@ -1,6 +1,7 @@
 """Declares the keys and values that Kafka stores in `__consumer_offsets` for the consumer groups of KIP-848.
 
-On disk, a key is preceded by its type number, and a value by its version, each as an int16.
+On disk, a key is preceded by its type number (`key=`), and a value by its version, each as an int16.
+A field's string, such as "3+", is the range of versions that have it. `flexible` versions allow optional fields with a `tag`.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -12,7 +13,7 @@ class ConsumerGroupMetadataKey(Record, key=3, versions="0"):
 
 
 class ConsumerGroupMetadataValue(Record, key=3, versions="0", flexible="0+"):
-    """The group epoch, and a hash of the subscribed topics as they were in it."""
+    """The group epoch, and a hash of the subscribed topics' metadata in that epoch."""
 
     epoch: int = int32()
     metadata_hash: int = int64(tag=0)
@@ -35,7 +36,7 @@ class TopicMetadata(Struct):
 
 
 class ConsumerGroupPartitionMetadataValue(Record, key=4, versions="0", flexible="0+"):
-    """The subscribed topics, as Kafka 4.0 wrote them. The hash has taken their place (KIP-1101)."""
+    """The subscribed topics, as Kafka 4.0 wrote them. Later releases store `metadata_hash` instead (KIP-1101)."""
 
     topics: list[TopicMetadata] = array(TopicMetadata)
 
@@ -66,7 +67,7 @@ class ConsumerGroupMemberMetadataValue(Record, key=5, versions="0", flexible="0+
     subscribed_topic_regex: str | None = string(nullable="0+")
     rebalance_timeout_ms: int = int32(default=-1)
     server_assignor: str | None = string(nullable="0+")
-    # Null has to be written: where the tag is missing, Kafka reads an empty struct and takes the member for a classic one.
+    # The default is not None, so that None is written explicitly. Kafka reads a missing tag as a member of the classic protocol.
     classic_member_metadata: ClassicMemberMetadata | None = struct(ClassicMemberMetadata, nullable="0+", tag=0)
 
 
@@ -113,7 +114,7 @@ class ConsumerGroupCurrentMemberAssignmentValue(Record, key=8, versions="0", fle
 
     member_epoch: int = int32()
     previous_member_epoch: int = int32()
-    state: int = int8()
+    state: int = int8()  # 0: stable, 1: must revoke partitions, 2: waits for partitions that others still own
     assigned_partitions: list[TopicPartitions] = array(TopicPartitions)
     partitions_pending_revocation: list[TopicPartitions] = array(TopicPartitions)
 
@@ -124,7 +125,7 @@ class ConsumerGroupRegularExpressionKey(Record, key=16, versions="0"):
 
 
 class ConsumerGroupRegularExpressionValue(Record, key=16, versions="0", flexible="0+"):
-    """The topics that a pattern matched, at an offset of the metadata log and a time."""
+    """The topics that a pattern matched. `version` is the offset of the metadata log at which it was evaluated."""
 
     topics: list[str] = array(string)
     version: int = int64()

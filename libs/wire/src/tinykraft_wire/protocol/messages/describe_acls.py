@@ -10,7 +10,7 @@ from tinykraft_wire.protocol.types import array, int8, int16, int32, string
 class DescribeAclsRequest(Request, key=29, versions="1-3", flexible="2+", listeners=("broker", "controller")):
     resource_type_filter: int = int8()
     resource_name_filter: str | None = string(nullable="0+")
-    pattern_type_filter: int = int8(default=3)
+    pattern_type_filter: int = int8(default=3)  # the codes are in `protocol.acls`; 3 is LITERAL
     principal_filter: str | None = string(nullable="0+")
     host_filter: str | None = string(nullable="0+")
     operation: int = int8()
@@ -32,8 +32,6 @@ class DescribeAclsResource(Struct):
 
 
 class DescribeAclsResponse(Response, key=29, versions="1-3", flexible="2+"):
-    """The rules, by resource."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")

@@ -6,15 +6,13 @@ from tinykraft_wire.protocol.types import array, boolean, float64, int8, int16, 
 
 class ComponentData(Struct):
     entity_type: str = string()
-    match_type: int = int8()
+    match_type: int = int8()  # 0: the name in `match`, 1: the default entity, 2: any name
     match: str | None = string(nullable="0+")
 
 
 class DescribeClientQuotasRequest(Request, key=48, versions="0-1", flexible="1+", listeners=("broker",)):
-    """Whose quotas to describe."""
-
     components: list[ComponentData] = array(ComponentData)
-    strict: bool = boolean()
+    strict: bool = boolean()  # whether to exclude entities that have further components
 
 
 class EntityData(Struct):
@@ -33,8 +31,6 @@ class EntryData(Struct):
 
 
 class DescribeClientQuotasResponse(Response, key=48, versions="0-1", flexible="1+"):
-    """The quotas of each entity."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")

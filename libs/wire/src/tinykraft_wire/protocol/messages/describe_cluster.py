@@ -18,7 +18,7 @@ class DescribeClusterRequest(
     ),
 ):
     include_cluster_authorized_operations: bool = boolean()
-    endpoint_type: int = int8("1+", default=1)
+    endpoint_type: int = int8("1+", default=1)  # 1: brokers, 2: controllers
     include_fenced_brokers: bool = boolean("2+")
 
 
@@ -31,13 +31,11 @@ class DescribeClusterBroker(Struct):
 
 
 class DescribeClusterResponse(Response, key=60, versions="0-2", flexible="0+"):
-    """Cluster id, controller and endpoints."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+", default=None)
-    endpoint_type: int = int8("1+", default=1)
+    endpoint_type: int = int8("1+", default=1)  # 1: brokers, 2: controllers
     cluster_id: str = string()
     controller_id: int = int32(default=-1)
     brokers: list[DescribeClusterBroker] = array(DescribeClusterBroker)
-    cluster_authorized_operations: int = int32(default=-2147483648)
+    cluster_authorized_operations: int = int32(default=-2147483648)  # a bit field; the default means not requested

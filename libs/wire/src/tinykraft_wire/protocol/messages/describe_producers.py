@@ -35,7 +35,5 @@ class TopicResponse(Struct):
 
 
 class DescribeProducersResponse(Response, key=61, versions="0", flexible="0+"):
-    """The producers of each partition."""
-
     throttle_time_ms: int = int32()
     topics: list[TopicResponse] = array(TopicResponse)

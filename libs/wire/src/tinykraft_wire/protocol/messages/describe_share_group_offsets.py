@@ -18,7 +18,7 @@ class DescribeShareGroupOffsetsRequestGroup(Struct):
 
 
 class DescribeShareGroupOffsetsRequest(Request, key=90, versions="0-1", flexible="0+", listeners=("broker",)):
-    """Null for the topics of a group means all that it has state for."""
+    """The groups to describe. If a group's `topics` is null, all topics with offsets of that group are described."""
 
     groups: list[DescribeShareGroupOffsetsRequestGroup] = array(DescribeShareGroupOffsetsRequestGroup)
 

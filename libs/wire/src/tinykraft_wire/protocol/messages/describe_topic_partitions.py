@@ -14,8 +14,6 @@ class Cursor(Struct):
 
 
 class DescribeTopicPartitionsRequest(Request, key=75, versions="0", flexible="0+", listeners=("broker",)):
-    """Topics, a limit on partitions, and the cursor."""
-
     topics: list[TopicRequest] = array(TopicRequest)
     response_partition_limit: int = int32(default=2000)
     cursor: Cursor | None = struct(Cursor, nullable="0+", default=None)
@@ -39,11 +37,11 @@ class DescribeTopicPartitionsResponseTopic(Struct):
     topic_id: UUID = uuid_(ignorable=True)
     is_internal: bool = boolean(ignorable=True)
     partitions: list[DescribeTopicPartitionsResponsePartition] = array(DescribeTopicPartitionsResponsePartition)
-    topic_authorized_operations: int = int32(default=-2147483648)
+    topic_authorized_operations: int = int32(default=-2147483648)  # a bit field; the default means not requested
 
 
 class DescribeTopicPartitionsResponse(Response, key=75, versions="0", flexible="0+"):
-    """Partitions, and the cursor of the next page."""
+    """Partitions with their eligible leader replicas (ELR), and the cursor of the next page."""
 
     throttle_time_ms: int = int32(ignorable=True)
     topics: list[DescribeTopicPartitionsResponseTopic] = array(DescribeTopicPartitionsResponseTopic)

@@ -2,6 +2,7 @@
 
 Version 7 adds sessions (KIP-227); v12 adds divergence and leader hints (KIP-595); v13 names topics by id; v15 moves the replica
 id into a tagged field with the broker epoch (KIP-903); v17 adds the voter's directory id (KIP-853).
+A field's string, such as "3+", is the range of versions that have it. `flexible` versions allow optional fields with a `tag`.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -21,7 +22,7 @@ class FetchPartition(Struct):
     log_start_offset: int = int64("5+", default=-1, ignorable=True)
     partition_max_bytes: int = int32()
     replica_directory_id: UUID = uuid_("17+", ignorable=True, tag=0)
-    high_watermark: int = int64("18+", default=9223372036854775807, ignorable=True, tag=1)
+    high_watermark: int = int64("18+", default=9223372036854775807, ignorable=True, tag=1)  # by default, not reported
 
 
 class FetchTopic(Struct):
@@ -30,7 +31,7 @@ class FetchTopic(Struct):
     partitions: list[FetchPartition] = array(FetchPartition)
 
 
-class ForgottenTopic(Struct):
+class ForgottenTopic(Struct):  # partitions to remove from the fetch session
     topic: str = string("7-12", ignorable=True)
     topic_id: UUID = uuid_("13+", ignorable=True)
     partitions: list[int] = array(int32, "7+")
@@ -54,7 +55,7 @@ class FetchRequest(
     max_wait_ms: int = int32()
     min_bytes: int = int32()
     max_bytes: int = int32("3+", default=2147483647, ignorable=True)
-    isolation_level: int = int8("4+", ignorable=True)
+    isolation_level: int = int8("4+", ignorable=True)  # 0: read uncommitted, 1: read committed
     session_id: int = int32("7+", ignorable=True)
     session_epoch: int = int32("7+", default=-1, ignorable=True)
     topics: list[FetchTopic] = array(FetchTopic)

@@ -26,8 +26,6 @@ class TopicSnapshot(Struct):
 
 
 class FetchSnapshotRequest(Request, key=59, versions="0-1", flexible="0+", listeners=("controller",)):
-    """Which snapshot, from which position."""
-
     cluster_id: str | None = string(nullable="0+", default=None, tag=0)
     replica_id: int = int32(default=-1)
     max_bytes: int = int32(default=2147483647)
@@ -66,8 +64,6 @@ class NodeEndpoint(Struct):
 
 
 class FetchSnapshotResponse(Response, key=59, versions="0-1", flexible="0+"):
-    """A piece of the snapshot."""
-
     throttle_time_ms: int = int32(ignorable=True)
     error_code: int = int16()
     topics: list[ResponseTopicSnapshot] = array(ResponseTopicSnapshot)

@@ -1,6 +1,7 @@
 """Declares the keys and values that Kafka stores in `__consumer_offsets` for committed offsets and classic groups.
 
-On disk, a key is preceded by its type number, and a value by its version, each as an int16.
+On disk, a key is preceded by its type number (`key=`), and a value by its version, each as an int16.
+A field's string, such as "3+", is the range of versions that have it. `flexible` versions allow optional fields with a `tag`.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -14,8 +15,6 @@ class OffsetCommitKey(Record, key=1, versions="0"):
 
 
 class OffsetCommitValue(Record, key=1, versions="0-4", flexible="4+"):
-    """A committed offset."""
-
     offset: int = int64()
     leader_epoch: int = int32("3+", default=-1, ignorable=True)
     metadata: str = string()

@@ -6,7 +6,7 @@ from tinykraft_wire.protocol.types import array, boolean, int8, int16, int32, st
 
 class AlterableConfig(Struct):
     name: str = string()
-    config_operation: int = int8()
+    config_operation: int = int8()  # 0: set, 1: delete, 2: append to a list, 3: subtract from a list
     value: str | None = string(nullable="0+")
 
 
@@ -26,8 +26,6 @@ class IncrementalAlterConfigsRequest(
         "controller",
     ),
 ):
-    """The changes, resource by resource."""
-
     resources: list[AlterConfigsResource] = array(AlterConfigsResource)
     validate_only: bool = boolean()
 

@@ -19,10 +19,10 @@ class ListOffsetsTopic(Struct):
 
 
 class ListOffsetsRequest(Request, key=2, versions="1-11", flexible="6+", listeners=("broker",)):
-    """The timestamps to look up; negative ones are special."""
+    """The timestamps to look up; -1 asks for the log's end, -2 for its start, and -3 for the newest timestamp."""
 
     replica_id: int = int32()
-    isolation_level: int = int8("2+")
+    isolation_level: int = int8("2+")  # 0: read uncommitted, 1: read committed
     topics: list[ListOffsetsTopic] = array(ListOffsetsTopic)
     timeout_ms: int = int32("10+", ignorable=True)
 

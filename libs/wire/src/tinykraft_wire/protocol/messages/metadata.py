@@ -45,7 +45,7 @@ class MetadataResponseTopic(Struct):
     topic_id: UUID = uuid_("10+", ignorable=True)
     is_internal: bool = boolean("1+", ignorable=True)
     partitions: list[MetadataResponsePartition] = array(MetadataResponsePartition)
-    topic_authorized_operations: int = int32("8+", default=-2147483648)
+    topic_authorized_operations: int = int32("8+", default=-2147483648)  # a bit field; the default means not requested
 
 
 class MetadataResponse(Response, key=3, versions="0-13", flexible="9+"):

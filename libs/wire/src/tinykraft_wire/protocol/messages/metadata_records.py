@@ -1,6 +1,7 @@
-"""Declares the records of Kafka's metadata log, `__cluster_metadata`.
+"""Declares the records of Kafka's metadata log, `__cluster_metadata`. A class's `key` is its record type number.
 
 The cluster's metadata.version decides which version of each is written (see the broker's `metadata.records`).
+A field's string, such as "3+", is the range of versions that have it. `flexible` versions allow optional fields with a `tag`.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -37,8 +38,6 @@ class RegisterBrokerRecord(Record, key=0, versions="0-4", flexible="0+"):
 
 
 class UnregisterBrokerRecord(Record, key=1, versions="0", flexible="0+"):
-    """A broker was taken out of the cluster."""
-
     broker_id: int = int32()
     broker_epoch: int = int64()
 
@@ -83,7 +82,7 @@ class PartitionChangeRecord(Record, key=5, versions="0-2", flexible="0+"):
     partition_id: int = int32(default=-1)
     topic_id: UUID = uuid_()
     isr: list[int] | None = array(int32, nullable="0+", default=None, tag=0)
-    leader: int = int32(default=-2, tag=1)
+    leader: int = int32(default=-2, tag=1)  # -2: unchanged, -1: no leader
     replicas: list[int] | None = array(int32, nullable="0+", default=None, tag=2)
     removing_replicas: list[int] | None = array(int32, nullable="0+", default=None, tag=3)
     adding_replicas: list[int] | None = array(int32, nullable="0+", default=None, tag=4)
@@ -94,22 +93,20 @@ class PartitionChangeRecord(Record, key=5, versions="0-2", flexible="0+"):
 
 
 class FenceBrokerRecord(Record, key=7, versions="0", flexible="0+"):
-    """A broker was fenced (before registration changes existed)."""
+    """A broker was fenced. `BrokerRegistrationChangeRecord` has replaced this record."""
 
     id: int = int32()
     epoch: int = int64()
 
 
 class UnfenceBrokerRecord(Record, key=8, versions="0", flexible="0+"):
-    """A broker was unfenced (before registration changes existed)."""
+    """A broker was unfenced. `BrokerRegistrationChangeRecord` has replaced this record."""
 
     id: int = int32()
     epoch: int = int64()
 
 
 class RemoveTopicRecord(Record, key=9, versions="0", flexible="0+"):
-    """A topic was deleted."""
-
     topic_id: UUID = uuid_()
 
 
@@ -133,14 +130,14 @@ class BrokerRegistrationChangeRecord(Record, key=17, versions="0-3", flexible="0
 
     broker_id: int = int32()
     broker_epoch: int = int64()
-    fenced: int = int8(tag=0)
-    in_controlled_shutdown: int = int8("1+", tag=1)
+    fenced: int = int8(tag=0)  # 1: fenced, -1: unfenced, 0: unchanged
+    in_controlled_shutdown: int = int8("1+", tag=1)  # 1: shutting down, 0: unchanged
     log_dirs: list[UUID] = array(uuid_, "2+", tag=2)
     cordoned_log_dirs: list[UUID] | None = array(uuid_, "3+", nullable="3+", default=None, tag=3)
 
 
 class NoOpRecord(Record, key=20, versions="0", flexible="0+"):
-    """Nothing; it moves the high watermark of an idle quorum."""
+    """Changes nothing. It is written so that the high watermark of an idle quorum keeps advancing."""
 
 
 class ControllerEndpoint(Struct):
@@ -157,8 +154,6 @@ class ControllerFeature(Struct):
 
 
 class RegisterControllerRecord(Record, key=27, versions="0", flexible="0+"):
-    """A controller has registered."""
-
     controller_id: int = int32()
     incarnation_id: UUID = uuid_()
     zk_migration_ready: bool = boolean()
@@ -173,17 +168,15 @@ class BeginTransactionRecord(Record, key=23, versions="0", flexible="0+"):
 
 
 class EndTransactionRecord(Record, key=24, versions="0", flexible="0+"):
-    """The records of the transaction count."""
+    """Commits a metadata transaction."""
 
 
 class AbortTransactionRecord(Record, key=25, versions="0", flexible="0+"):
-    """Aborts a metadata transaction."""
-
     reason: str | None = string(nullable="0+", default=None, tag=0)
 
 
 class ClearElrRecord(Record, key=28, versions="0", flexible="0+"):
-    """The eligible leader replicas of a topic, or of all, are forgotten."""
+    """Clears the eligible leader replicas (ELR, KIP-966) of a topic, or of all topics if the name is empty."""
 
     topic_name: str = string()
 
@@ -203,8 +196,6 @@ class ClientQuotaRecord(Record, key=14, versions="0", flexible="0+"):
 
 
 class UserScramCredentialRecord(Record, key=11, versions="0", flexible="0+"):
-    """A user's SCRAM credential was set."""
-
     name: str = string()
     mechanism: int = int8()
     salt: bytes = blob()
@@ -214,8 +205,6 @@ class UserScramCredentialRecord(Record, key=11, versions="0", flexible="0+"):
 
 
 class RemoveUserScramCredentialRecord(Record, key=22, versions="0", flexible="0+"):
-    """A credential of a user was removed."""
-
     name: str = string()
     mechanism: int = int8()
 
@@ -234,8 +223,6 @@ class AccessControlEntryRecord(Record, key=18, versions="0", flexible="0+"):
 
 
 class RemoveAccessControlEntryRecord(Record, key=19, versions="0", flexible="0+"):
-    """An entry was removed."""
-
     id: UUID = uuid_()
 
 
@@ -252,7 +239,7 @@ class DelegationTokenRecord(Record, key=10, versions="0", flexible="0+"):
 
 
 class RemoveDelegationTokenRecord(Record, key=26, versions="0", flexible="0+"):
-    """A token has expired."""
+    """A delegation token has expired."""
 
     token_id: str = string()
 
