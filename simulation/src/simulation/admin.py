@@ -75,7 +75,7 @@ class Admin(CheckedClient):
 
     def set_config(self, topic_id: UUID, name: str, value: str) -> Script:
         topic = self.oracle.topics[topic_id]
-        # Until the response, both the old and the new value are valid.
+        # Until the response, both the old and the new value are valid, so the oracle forgets the setting meanwhile.
         topic.settings.pop(name, None)
         resource = AlterConfigsResource(
             resource_type=TOPIC_RESOURCE,
@@ -118,7 +118,7 @@ class Admin(CheckedClient):
                 if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.oracle.machine_deaths:  # A power cut may lose records.
                     self.note(f"{topic.name}-{index} may have lost the records before {offset}")
                     return
-                # A new leader may not know the high watermark yet.
+                # OFFSET_OUT_OF_RANGE is retried too, because a new leader may not know the high watermark yet.
                 if code not in RETRIABLE | {ErrorCode.OFFSET_OUT_OF_RANGE}:
                     raise broken(f"deleting records of {topic.name}-{index} ended in {code.name}")
                 self.note(f"deleting records of {topic.name}-{index}: {code.name}")
@@ -133,10 +133,10 @@ class Admin(CheckedClient):
     def churn(
         self, on_topic: Callable[[str, UUID, int], None], stopping: Callable[[], bool], settings: Mapping[str, str]
     ) -> Script:
-        """Until `stopping()`, create a topic, pass it to `on_topic`, change it, delete records and delete it. Names recur."""
+        """Until `stopping()`, create a topic, pass it to `on_topic`, change it, delete records and delete it again."""
         number = 0
         while not stopping():
-            name = f"brief-{number % 2}"
+            name = f"brief-{number % 2}"  # Two names alternate, so that topics reuse the names of deleted ones.
             number += 1
             topic_id = yield from self.create_topic(name, self.rng.randint(1, 3), dict(settings))
             count = self.oracle.topics[topic_id].partitions
@@ -149,8 +149,8 @@ class Admin(CheckedClient):
                     yield from self.add_partitions(topic_id, self.oracle.topics[topic_id].partitions + 1)
             yield self.sleep(100, 1500)
             index = self.rng.randrange(count)
-            written = max(self.oracle.partition(topic_id, index).acknowledged, default=-1) + 1
-            yield from self.delete_records(topic_id, index, self.rng.randint(0, written))
+            end_offset = max(self.oracle.partition(topic_id, index).acknowledged, default=-1) + 1
+            yield from self.delete_records(topic_id, index, self.rng.randint(0, end_offset))
             yield self.sleep(100, 1500)
             yield from self.delete_topic(topic_id)
 
@@ -175,15 +175,15 @@ class Observer(CheckedClient):
 
     def _check_topics(self) -> Script:
         # Changes acknowledged before now must be visible; those requested meanwhile may or may not be.
-        made = {topic_id: (topic.partitions, dict(topic.settings)) for topic_id, topic in self.oracle.topics.items()}
-        deleted = set(self.oracle.deleted)
+        expected_topics = {topic_id: (topic.partitions, dict(topic.settings)) for topic_id, topic in self.oracle.topics.items()}
+        deleted_ids = set(self.oracle.deleted)
         response = yield self.asked(MetadataRequest(topics=None))
         if not isinstance(response, MetadataResponse):
             return
-        found = {topic.topic_id: (topic.name or "", len(topic.partitions)) for topic in response.topics}
-        self.oracle.described(found, {topic_id: count for topic_id, (count, _) in made.items()}, deleted)
+        listed_topics = {topic.topic_id: (topic.name or "", len(topic.partitions)) for topic in response.topics}
+        self.oracle.described(listed_topics, {topic_id: count for topic_id, (count, _) in expected_topics.items()}, deleted_ids)
         self.checks += 1
-        for topic_id, (_, settings) in made.items():
+        for topic_id, (_, settings) in expected_topics.items():
             if settings and topic_id not in self.oracle.doomed and not self.oracle.responses_lag:
                 yield from self._check_settings(topic_id, settings)
 
@@ -195,25 +195,26 @@ class Observer(CheckedClient):
         response = yield self.asked(DescribeConfigsRequest(resources=[resource]))
         if isinstance(response, Exception) or topic_id in self.oracle.doomed:
             return
-        seen = {config.name: config.value for config in response.results[0].configs}
+        actual_settings = {config.name: config.value for config in response.results[0].configs}
         for name, value in settings.items():
-            if topic.settings.get(name) == value and seen.get(name) != value:
-                raise broken(f"topic {topic.name}: {name} was set to {value}, and is {seen.get(name)}")
+            if topic.settings.get(name) == value and actual_settings.get(name) != value:  # Skips settings changed meanwhile.
+                raise broken(f"topic {topic.name}: {name} was set to {value}, and is {actual_settings.get(name)}")
 
     def _check_group(self, group: str) -> Script:
-        host = self.host if self.is_alone else (yield from self.coordinator_of(group))
+        host = self.host if self.is_alone else (yield from self.coordinator_of(group))  # `is_alone`: there is only one broker.
         if host is None:
             return
-        before = {key: commits.settled for key, commits in self.oracle.commits.items()}  # The last acknowledged commits.
+        # By (group, topic, partition): the serial number of the last acknowledged commit. The response must not be older.
+        last_commits = {key: commits.settled for key, commits in self.oracle.commits.items()}
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
-        asked = self.oracle.asks(host, group)  # The coordinator's epoch at the time of the request.
+        epoch = self.oracle.asks(host, group)  # The coordinator's epoch at the time of the request.
         response = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
         if not isinstance(response, OffsetFetchResponse) or response.groups[0].error_code:
             return
         # A partition missing from the response has no committed offset. Deleting a topic also deletes its offsets.
         doomed = {topic.name for topic_id, topic in self.oracle.topics.items() if topic_id in self.oracle.doomed}
-        offsets = {name: NO_OFFSET for name in before if name[0] == group and name[1] not in doomed}
+        offsets = {(group, name, i): NO_OFFSET for owner, name, i in last_commits if owner == group and name not in doomed}
         for topic in response.groups[0].topics:
-            offsets |= {(group, topic.name, found.partition_index): found.committed_offset for found in topic.partitions}
-        for name, offset in offsets.items():
-            self.oracle.committed(*name, offset, since=before.get(name, -1), host=host, asked=asked)
+            offsets |= {(group, topic.name, entry.partition_index): entry.committed_offset for entry in topic.partitions}
+        for key, offset in offsets.items():
+            self.oracle.committed(*key, offset, since=last_commits.get(key, -1), host=host, asked=epoch)

@@ -12,7 +12,7 @@ These hold as long as power cuts have left each partition an intact replica (see
 - a batch of a transaction is committed on all replicas or aborted on all, whatever each has compacted
 
 A `Key` is a topic id and a partition index. A "torn" crash is a power cut, which loses unsynced writes. `host.opened` means that
-the broker has opened its log directory. `broken` builds the InvariantBroken exception.
+the broker has opened its log directory. An "image" is a broker's metadata in memory. `broken` builds InvariantBroken.
 """
 
 import json
@@ -65,7 +65,7 @@ class Audit:
         self.occurred: Counter[str] = Counter()  # Counts notable events, for the run's statistics.
         # The records known to be committed, by partition; the oracle adds to them.
         self.committed: dict[Key, dict[int, bytes]] = {}
-        self._unchecked: dict[Key, list[int]] = {}  # Their offsets that the next scan must look for on the ISR.
+        self._unchecked: dict[Key, list[int]] = {}  # The offsets in `committed` that the next scan must find on the ISR.
         # The CRC and end offset of every batch seen so far, by partition, base offset and epoch.
         self._batches: dict[Key, dict[tuple[int, int], tuple[int, int]]] = {}
         # Whether a batch of a transaction was committed, by partition, offset and epoch.
@@ -73,20 +73,20 @@ class Audit:
         # The committed metadata: batches by base offset, and the end offset.
         self._history: dict[int, Batch] = {}
         self._history_end = 0
-        self._agreed: dict[int, int] = {}  # By node: the offset up to which its metadata log matches that history.
+        self._agreed_ends: dict[int, int] = {}  # By node: the offset up to which its metadata log matches `_history`.
         self._quorum_leaders: dict[int, int] = {}  # By epoch.
         self._votes: dict[tuple[int, int], int] = {}  # By voter and epoch.
         # By node: the epoch of a vote that first appeared in its latest `quorum-state` file, and so may not be durable yet.
         self._new_votes: dict[int, int] = {}
         self._quorum_files: dict[int, Any] = {}  # By node: the `quorum-state` file last read, to skip an unchanged one.
         self._checkpoints: dict[int, Any] = {}  # The same for the file of high watermarks.
-        self._checked_in: dict[int, int] = {}  # By node: the incarnation (run of its process) in which its disk was last read.
+        self._scanned_incarnations: dict[int, int] = {}  # By node: the run of its process in which its disk was last read.
         # Hosts whose power failed and whose broker has not been ready since: it may not have recovered all its logs yet.
         self._unrecovered: set[int] = set()
         self._restarts: dict[int, int] = {}  # By node: how often its metadata log began anew after a snapshot.
-        self._settled: dict[Key, dict[int, Batch]] = {}  # Batches below a stored high watermark, by partition and offset.
-        self._below: dict[tuple[int, Key], int] = {}  # By replica: the offset up to which its log was compared with those.
-        # Hosts that died unfenced: the epoch of the quorum, and whether they led it.
+        self._settled_batches: dict[Key, dict[int, Batch]] = {}  # Those below a stored high watermark, by partition and offset.
+        self._compared_ends: dict[tuple[int, Key], int] = {}  # By replica: how far it was compared with `_settled_batches`.
+        # For statistics, by node that crashed and is not fenced yet: the quorum's epoch at the crash, and whether it was leader.
         self._unfenced_deaths: dict[int, tuple[int, bool]] = {}
         self.quorum_epoch = 0
         self._metadata_key: Key | None = None
@@ -101,56 +101,55 @@ class Audit:
         """Read new data and check it. Raises InvariantBroken if an invariant is violated."""
         for node_id, host in self.hosts.items():
             if host.opened:
-                only = CLUSTER_METADATA if node_id in self._unrecovered else None
-                self.disks[node_id].scan(lambda change, node_id=node_id: self._changed(node_id, change), only)  # type: ignore[misc]
+                only_topic = CLUSTER_METADATA if node_id in self._unrecovered else None  # Other logs may still be torn.
+                self.disks[node_id].scan(lambda change, node_id=node_id: self._check_change(node_id, change), only_topic)  # type: ignore[misc]
                 self._read_starts(node_id)
                 self._check_quorum_state(node_id)
-                self._checked_in[node_id] = host.incarnations
+                self._scanned_incarnations[node_id] = host.incarnations
                 self._check_high_watermarks(node_id)
         self._follow_metadata()
         self._check_committed()
-        for node_id in self.budget.settle():
-            # The checks that were suspended after the power failure apply again.
+        for node_id in self.budget.settle():  # Nodes that are in sync again after a power cut, so their records are checked.
             for key in self.disks[node_id].logs:
                 self.recheck(key)
 
-    def _changed(self, node_id: int, change: Change) -> None:
+    def _check_change(self, node_id: int, change: Change) -> None:
         """Check the batches that a node has appended to one log since the last scan, and record any truncation."""
         key, log = change.key, change.log
         is_metadata = log.topic == CLUSTER_METADATA
-        known = self._batches.setdefault(key, {})
+        seen_batches = self._batches.setdefault(key, {})
         for batch in change.came:  # The appended batches.
             content = (batch.crc, batch.end)
-            if known.setdefault((batch.base, batch.epoch), content) != content:
+            if seen_batches.setdefault((batch.base, batch.epoch), content) != content:
                 raise broken(f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}")
             if is_metadata:
-                self._appended(batch)
+                self._check_metadata_batch(batch)
         while log.ended:  # Transactional batches whose commit or abort marker has been read.
             base, epoch, committed = log.ended.pop()
             if self._outcomes.setdefault((key, base, epoch), committed) != committed and not self.budget.exceeded:
                 here, there = ("committed", "aborted") if committed else ("aborted", "committed")
                 raise broken(f"{self._where(key)}: the batch at {base} is {here} on broker {node_id}, and was {there} before")
-        if change.cut_to is not None:
+        if change.cut_to is not None:  # The offset to which the log was truncated.
             self._record_truncation(node_id, change, is_metadata=is_metadata)
         if is_metadata and log.restarts > self._restarts.get(node_id, 0):
             self._restarts[node_id] = log.restarts
             self.occurred["FetchSnapshot"] += 1
 
-    def _appended(self, batch: Batch) -> None:
+    def _check_metadata_batch(self, batch: Batch) -> None:
         if ControlType.LEADER_CHANGE in batch.control_types:
-            value = batch.values[0]
+            value = batch.values[0]  # Its first two bytes are the message's version.
             self._check_quorum_leader(codec.decode(LeaderChangeMessage, int.from_bytes(value[:2]), value).leader_id, batch.epoch)
         self.on_appended(batch)
 
     def _record_truncation(self, node_id: int, change: Change, *, is_metadata: bool) -> None:
         assert change.cut_to is not None
-        if self._checked_in.get(node_id) == self.hosts[node_id].incarnations:
-            # A starting broker removes a torn tail; later truncations follow a leader.
+        if self._scanned_incarnations.get(node_id) == self.hosts[node_id].incarnations:
+            # Count only truncations that follow a leader. One in the first scan after a start merely removes a torn tail.
             self.occurred["metadata truncation" if is_metadata else "truncation by epoch"] += 1
         if is_metadata:
-            self._agreed[node_id] = min(self._agreed.get(node_id, 0), change.cut_to)
-        elif (node_id, change.key) in self._below:
-            self._below[node_id, change.key] = min(self._below[node_id, change.key], change.cut_to)
+            self._agreed_ends[node_id] = min(self._agreed_ends.get(node_id, 0), change.cut_to)
+        elif (node_id, change.key) in self._compared_ends:
+            self._compared_ends[node_id, change.key] = min(self._compared_ends[node_id, change.key], change.cut_to)
         self.recheck(change.key)
 
     def _read_starts(self, node_id: int) -> None:
@@ -159,12 +158,12 @@ class Audit:
         if broker is None:
             return
         for key, log in self.disks[node_id].logs.items():
-            known = broker.logs.logs.get((log.topic, key[1]))
-            if known is None or log.topic == CLUSTER_METADATA:
+            broker_log = broker.logs.logs.get((log.topic, key[1]))
+            if broker_log is None or log.topic == CLUSTER_METADATA:
                 continue
-            before = log.start
-            log.begin_at(known.log_start_offset)
-            if log.start > before:
+            old_start = log.start
+            log.begin_at(broker_log.log_start_offset)
+            if log.start > old_start:
                 self.occurred["records deleted"] += 1
 
     def _check_quorum_leader(self, leader_id: int, epoch: int) -> None:
@@ -173,6 +172,7 @@ class Audit:
             raise broken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
 
     def _check_quorum_state(self, node_id: int) -> None:
+        """Check in a node's `quorum-state` file that it votes once per epoch, and names the same leader as the other nodes."""
         file = self.hosts[node_id].storage.inside(METADATA_DIRECTORY).get("quorum-state")
         if file is None or file is self._quorum_files.get(node_id):
             return
@@ -191,9 +191,9 @@ class Audit:
     def _forget_unfinished_vote(self, node_id: int) -> None:
         """Forget a vote that is not durable yet. The node has not sent it, so a power cut may undo it."""
         storage = self.hosts[node_id].storage
-        if node_id in self._new_votes and (storage.is_interrupted or storage.fsyncs(Lane.QUORUM).waiting):
+        if node_id in self._new_votes and (storage.is_interrupted or storage.fsyncs(Lane.QUORUM).waiting):  # Still writing.
             directory = storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]
-            if isinstance(directory, Directory) and "quorum-state" not in directory.survives():
+            if isinstance(directory, Directory) and "quorum-state" not in directory.survives():  # Its durable entries.
                 del self._votes[node_id, self._new_votes.pop(node_id)], self._quorum_files[node_id]
 
     def _check_high_watermarks(self, node_id: int) -> None:
@@ -202,25 +202,25 @@ class Audit:
         if file is None or file is self._checkpoints.get(node_id) or self.budget.exceeded:
             return
         self._checkpoints[node_id] = file
-        noted = self._noted_high_watermarks(node_id)
+        high_watermarks = self._stored_high_watermarks(node_id)
         for key, log in self.disks[node_id].logs.items():
-            high_watermark = min(noted.get((log.topic, key[1]), 0), log.end)
-            settled = self._settled.setdefault(key, {})
-            below = self._below.get((node_id, key), log.start)
-            for batch in log.between(max(below, log.start), high_watermark):
-                if settled.setdefault(batch.base, batch) != batch:
+            high_watermark = min(high_watermarks.get((log.topic, key[1]), 0), log.end)
+            settled_batches = self._settled_batches.setdefault(key, {})
+            compared_end = self._compared_ends.get((node_id, key), log.start)
+            for batch in log.between(max(compared_end, log.start), high_watermark):
+                if settled_batches.setdefault(batch.base, batch) != batch:
                     raise broken(f"{self._where(key)}: logs differ at {batch.base}, below the high watermark of broker {node_id}")
-                below = batch.end
-            self._below[node_id, key] = below
+                compared_end = batch.end
+            self._compared_ends[node_id, key] = compared_end
 
-    def _noted_high_watermarks(self, node_id: int) -> dict[tuple[str, int], int]:
+    def _stored_high_watermarks(self, node_id: int) -> dict[tuple[str, int], int]:
         file: Any = self.hosts[node_id].storage.inside(DATA).get(HIGH_WATERMARKS)
         return checkpoint({HIGH_WATERMARKS: bytes(file.content)}, HIGH_WATERMARKS) if file is not None else {}
 
     def high_watermarks(self, key: Key) -> set[int]:
         """The high watermarks that the replicas of a partition have written to disk."""
         partition = self.view.partitions[key]
-        return {self._noted_high_watermarks(node_id).get((partition.topic, key[1]), 0) for node_id in partition.replicas}
+        return {self._stored_high_watermarks(node_id).get((partition.topic, key[1]), 0) for node_id in partition.replicas}
 
     # Metadata.
 
@@ -233,24 +233,26 @@ class Audit:
             if not host.opened or host.broker is None:
                 continue
             log = self.metadata_log(node_id)
-            upto = host.broker.metadata.image.offset + 1
+            committed_end = host.broker.metadata.image.offset + 1
             if host.broker.driver.voter_set.is_dynamic:
-                # A change of the voters is a control record, which does not advance the image.
-                upto = max(upto, host.broker.driver.core.high_watermark)
-            agreed = max(self._agreed.get(node_id, 0), log.start if log is not None else 0)
-            if log is None or upto <= agreed:
+                # A change of the voters is a control record, which does not advance the image. So use the high watermark.
+                committed_end = max(committed_end, host.broker.driver.core.high_watermark)
+            agreed_end = max(self._agreed_ends.get(node_id, 0), log.start if log is not None else 0)
+            if log is None or committed_end <= agreed_end:
                 continue
-            self._fill_history_gap(agreed, log)
-            for batch in log.between(agreed, upto):
+            self._fill_history_gap(agreed_end, log)
+            for batch in log.between(agreed_end, committed_end):
                 self._add_to_history(node_id, batch)
-                agreed = batch.end
-            self._agreed[node_id] = agreed
+                agreed_end = batch.end
+            self._agreed_ends[node_id] = agreed_end
 
-    def _fill_history_gap(self, start: int, behind: LogView) -> None:
-        """If the log `behind` starts past the history's end, after a snapshot, fill the gap from a log that agrees at `start`."""
+    def _fill_history_gap(self, start: int, later_log: LogView) -> None:
+        """After a snapshot, `later_log` may begin past the history's end. Fill the gap from a log that matches it at `start`."""
         for node_id in self.hosts:
             log = self.metadata_log(node_id)
-            if log is not None and log.start <= self._history_end < start and log.batches.get(start) == behind.batches.get(start):
+            if log is None or not log.start <= self._history_end < start:  # There is no gap, or this log does not cover it.
+                continue
+            if log.batches.get(start) == later_log.batches.get(start):
                 for batch in log.between(self._history_end, start):
                     self._add_to_history(node_id, batch)
 
@@ -262,6 +264,7 @@ class Audit:
         return self.disks[node_id].logs.get(self._metadata_key) if self._metadata_key is not None else None
 
     def _add_to_history(self, node_id: int, batch: Batch) -> None:
+        """Append a committed metadata batch to the history and apply it, or compare it if the history already has its offset."""
         if batch.base < self._history_end:
             if self._history.get(batch.base) != batch:
                 raise broken(f"node {node_id} has taken other metadata for committed at offset {batch.base} than another node")
@@ -277,7 +280,7 @@ class Audit:
             return
         self.view.apply(batch.values, self.simulation.clock.now_ms)
         for fenced in self.view.fenced:
-            self._fenced(fenced, batch.epoch)
+            self._record_fencing(fenced, batch.epoch)
         self.view.fenced.clear()
 
     def compare_images(self) -> None:
@@ -285,19 +288,19 @@ class Audit:
 
         The history of the logs does not cover what a broker has loaded from a snapshot.
         """
-        first: dict[int, tuple[int, MetadataImage]] = {}
+        first_by_offset: dict[int, tuple[int, MetadataImage]] = {}
         for node_id, host in self.hosts.items():
             if host.opened and host.broker is not None:
                 image = _comparable(host.broker.metadata.image)
-                other_id, other = first.setdefault(image.offset, (node_id, image))
+                other_id, other = first_by_offset.setdefault(image.offset, (node_id, image))
                 if image != other:
                     raise broken(f"nodes {other_id} and {node_id} have different metadata at offset {image.offset}")
 
-    def _fenced(self, node_id: int, epoch: int) -> None:
+    def _record_fencing(self, node_id: int, epoch: int) -> None:
         self.view.brokers[node_id].fenced_in = epoch
-        died = self._unfenced_deaths.pop(node_id, None)
-        if died is not None and died[0] < epoch:
-            self.occurred["the dead one was the controller" if died[1] else "controller change while fencing"] += 1
+        crash_epoch, was_controller = self._unfenced_deaths.pop(node_id, (epoch, False))  # The default counts nothing.
+        if crash_epoch < epoch:
+            self.occurred["the dead one was the controller" if was_controller else "controller change while fencing"] += 1
 
     @property
     def controller(self) -> int:
@@ -337,10 +340,10 @@ class Audit:
         committed = self.committed[key] if offsets else {}
         for offset in offsets:
             if log is None or (offset >= log.start and log.records.get(offset) != committed[offset]):
-                found = log.records.get(offset, b"nothing")[:32] if log is not None else b"no log"
+                actual = log.records.get(offset, b"nothing")[:32] if log is not None else b"no log"
                 raise broken(
                     f"{self._where(key)}: {committed[offset][:32]!r} is committed at {offset}, "
-                    f"broker {member} of the ISR has {found!r} there"
+                    f"broker {member} of the ISR has {actual!r} there"
                 )
 
     def forget_expired(self) -> dict[Key, int]:
@@ -350,10 +353,10 @@ class Audit:
         for key in self._batches:
             logs = [disk.logs[key] for node_id, disk in self.disks.items() if key in disk.logs and self.hosts[node_id].opened]
             starts[key] = start = min((log.start for log in logs), default=0)
-            for known in (self.committed.get(key, {}), self._settled.get(key, {})):
-                for offset in [offset for offset in known if offset < start]:
-                    del known[offset]
-            self._batches[key] = {place: batch for place, batch in self._batches[key].items() if place[0] >= start}
+            for by_offset in (self.committed.get(key, {}), self._settled_batches.get(key, {})):
+                for offset in [offset for offset in by_offset if offset < start]:
+                    del by_offset[offset]
+            self._batches[key] = {(base, epoch): batch for (base, epoch), batch in self._batches[key].items() if base >= start}
         if self._metadata_key is not None:
             self._history = {base: batch for base, batch in self._history.items() if base >= starts[self._metadata_key]}
         return starts
@@ -402,9 +405,9 @@ class Audit:
         self.budget.wipe(host)
         host.replace_disk()
         self._forget_disk(node_id)
-        self._agreed.pop(node_id, None)
+        self._agreed_ends.pop(node_id, None)
         self._new_votes.pop(node_id, None)
-        self._votes = {place: vote for place, vote in self._votes.items() if place[0] != node_id}
+        self._votes = {(voter, epoch): vote for (voter, epoch), vote in self._votes.items() if voter != node_id}
         self.occurred["disk replaced"] += 1
 
     def _forget_disk(self, node_id: int) -> None:
@@ -412,4 +415,4 @@ class Audit:
         self._unrecovered.add(node_id)
         self.disks[node_id] = Disk(self.hosts[node_id].storage)
         self._restarts.pop(node_id, None)
-        self._below = {place: below for place, below in self._below.items() if place[0] != node_id}
+        self._compared_ends = {(node, key): end for (node, key), end in self._compared_ends.items() if node != node_id}

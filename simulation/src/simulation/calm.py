@@ -2,7 +2,7 @@
 
 A fencing is excused only if, within the last FORGOTTEN_MS, a machine was down, paused, slow or short of disk space, or the
 network (`wires`) was slow or partitioned. Full listen backlogs and failing DNS lookups are no excuse. Neither is a network
-partition, however recent, that had healed before the fencing controller was elected.
+partition that had healed before the fencing controller was elected. `view` is the committed metadata.
 """
 
 from collections.abc import Sequence
@@ -24,40 +24,41 @@ class FencingCheck:
         self._hosts = hosts
         self._view = view
         self._usual_delay_ms = simulation.wires.delay_ms_max
-        self._since_ms = 0  # When a fault of a machine or of the network was last seen.
-        # Since when all machines have been healthy, and the quorum's epoch when the network was first seen healed.
-        self._healthy_since_ms = 0
-        self._healed_in: int | None = None
+        self._last_fault_ms = 0  # When a fault of a machine or of the network was last seen.
+        self._last_machine_fault_ms = 0  # The same, without the faults of the network.
+        self._healed_epoch: int | None = None  # The quorum's epoch when all faults were first seen gone; None during a fault.
         # Each broker's epoch and number of fencings at the last check. A fencing may begin and end between two checks.
-        self._seen: dict[int, tuple[int, int]] = {}
+        self._last_states: dict[int, tuple[int, int]] = {}
 
     def check(self) -> None:
         """Raises InvariantBroken if a broker was fenced without a reason."""
         now = self._simulation.clock.now_ms
         if not self._is_fault_free():
-            self._since_ms = now
+            self._last_fault_ms = now
         if not all(self._is_healthy(host) for host in self._hosts):
-            self._healthy_since_ms = now
-        if self._since_ms == now or self._simulation.wires.full:  # `full` has the listeners whose backlog is full.
-            self._healed_in = None
-        elif self._healed_in is None:
-            self._healed_in = self._view.quorum_epoch
+            self._last_machine_fault_ms = now
+        if self._last_fault_ms == now or self._simulation.wires.full:  # A full listen backlog also delays the healing.
+            self._healed_epoch = None
+        elif self._healed_epoch is None:
+            self._healed_epoch = self._view.quorum_epoch
         for node_id, broker in self._view.brokers.items():
-            epoch, times_fenced = self._seen.get(node_id, (None, 0))
-            self._seen[node_id] = broker.epoch, broker.times_fenced
+            epoch, times_fenced = self._last_states.get(node_id, (None, 0))
+            self._last_states[node_id] = broker.epoch, broker.times_fenced
             if epoch == broker.epoch and times_fenced < broker.times_fenced and not self._is_excused(broker, now):
-                raise broken(f"broker {node_id} was fenced, though it was alive and reachable for {now - self._since_ms} ms")
+                calm_ms = now - self._last_fault_ms
+                raise broken(f"broker {node_id} was fenced, though it was alive and reachable for {calm_ms} ms")
 
     def _is_excused(self, broker: BrokerView, now_ms: int) -> bool:
-        if now_ms - self._since_ms > FORGOTTEN_MS:
+        if now_ms - self._last_fault_ms > FORGOTTEN_MS:
             return False
-        by_a_later_controller = self._healed_in is not None and broker.fenced_in > self._healed_in  # Quorum epochs.
-        return not by_a_later_controller or now_ms - self._healthy_since_ms <= FORGOTTEN_MS
+        # `fenced_in` is the fencing controller's epoch. If it was elected after the healing, only a machine's fault is an excuse.
+        by_a_later_controller = self._healed_epoch is not None and broker.fenced_in > self._healed_epoch
+        return not by_a_later_controller or now_ms - self._last_machine_fault_ms <= FORGOTTEN_MS
 
     def _is_fault_free(self) -> bool:
         wires = self._simulation.wires
-        quiet = wires.delay_ms_max <= self._usual_delay_ms and wires.is_whole
-        return quiet and all(self._is_healthy(host) for host in self._hosts)
+        is_network_healthy = wires.delay_ms_max <= self._usual_delay_ms and wires.is_whole
+        return is_network_healthy and all(self._is_healthy(host) for host in self._hosts)
 
     def _is_healthy(self, host: Host) -> bool:
         storage = host.storage

@@ -62,16 +62,16 @@ FIVE_SETTINGS = {
     "max.connections": "50",
 }
 FAULTS_UNTIL_MS = 48_000
-RUN_MS = 61_000
+RUN_MS = 61_000  # The least duration of a run, in virtual time.
 # A run must have this many records acknowledged with acks=all. Only those are guaranteed, so fewer would prove little.
 ACKNOWLEDGED_MIN = 500
 # The time to recover after the faults: twice the timeouts of a request (4 s), a session (3 s) and a connection attempt
 # to a silent host (10 s).
 SERVED_WITHIN_MS = 35_000
-# Time for replicas to converge: a consumer that still commits keeps one ahead, and high watermarks are written every 2 s.
+# Time for replicas to converge: consumers' commits keep leaders ahead of followers, and high watermarks are stored every 2 s.
 PEACE_MS = 5000
 CHECK_EVERY_MS = 100
-_PROCESSES = (  # The faults that every kind of run has.
+_COMMON_FAULTS = (
     *faults.DEATHS,
     *faults.RESTARTS,
     *faults.NETWORK,
@@ -79,19 +79,19 @@ _PROCESSES = (  # The faults that every kind of run has.
     *impostors.FAULTS,
     *disk_faults.NAMES,
     *faults.PAUSES,
-    *faults.TOGETHER,
-    *faults.ORDERS,
+    *faults.TOGETHER,  # Of several brokers at once.
+    *faults.ORDERS,  # Of several brokers in a dangerous sequence.
 )
-# By kind of run: the names of the faults that it draws from at random. Repeating a name raises its chance.
+# By kind of run (a named configuration): the names of the faults that it draws from. Repeating a name raises its chance.
 KINDS = {
-    "cluster": _PROCESSES,
-    "cluster-pipelined": _PROCESSES,
-    "cluster-compacted": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS),
-    "cluster-disk": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS, *faults.DISKS),
-    "cluster-beyond": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS),
-    "cluster-flushed": (*_PROCESSES, *faults.POWER_CUTS * 3, *faults.POWER_CUTS_TOGETHER * 4, *faults.DISKS),
-    "cluster-wiped": (*_PROCESSES, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS),
-    "cluster-five": (*_PROCESSES, *faults.POWER_CUTS, *faults.WIPES * 3, *faults.QUORUM_CUTS * 3),
+    "cluster": _COMMON_FAULTS,
+    "cluster-pipelined": _COMMON_FAULTS,
+    "cluster-compacted": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS),
+    "cluster-disk": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS, *faults.DISKS),
+    "cluster-beyond": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS),
+    "cluster-flushed": (*_COMMON_FAULTS, *faults.POWER_CUTS * 3, *faults.POWER_CUTS_TOGETHER * 4, *faults.DISKS),
+    "cluster-wiped": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS),
+    "cluster-five": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 3, *faults.QUORUM_CUTS * 3),
 }
 # Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.
 FLUSHED = {"cluster-flushed": {"log.flush.interval.messages": "1"}}
@@ -112,8 +112,8 @@ class Cluster:
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
         self.kind = kind
-        sized = FIVE_SETTINGS if kind.endswith(FIVE) else {}
-        settings = {**SETTINGS, **sized, **FLUSHED.get(kind, {}), **(settings or {})}
+        size_settings = FIVE_SETTINGS if kind.endswith(FIVE) else {}
+        settings = {**SETTINGS, **size_settings, **FLUSHED.get(kind, {}), **(settings or {})}
         self.nodes = self._add_hosts(settings)
         self.hosts = list(self.nodes.values())
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts if host.config.is_broker)
@@ -157,7 +157,7 @@ class Cluster:
         for key, partition in self.audit.view.partitions.items():
             if len(partition.isr) < len(partition.replicas) or partition.leader < 0:
                 return f"{partition.topic}-{key[1]} has leader {partition.leader} and ISR {list(partition.isr)}"
-            if partition.topic == COMPACTED:
+            if partition.topic == COMPACTED:  # The compacted test topic, which the client in `compacted` checks instead.
                 continue
             if len(ends := self._ends(key)) > 1:
                 return f"the replicas of {partition.topic}-{key[1]} end at {sorted(ends)}"
@@ -177,13 +177,13 @@ class Cluster:
             not_started = [reason for reason in host.not_started if not disk_faults.is_excused(reason)]
             if fatal:
                 raise InvariantBroken(f"{host.name} gave up: {fatal[0]}")
-            if not_started and not set(faults.DISKS) & set(self.kinds[self.kind]):
+            if not_started and not set(faults.DISKS) & set(self.kinds[self.kind]):  # A faulty disk may prevent a start.
                 raise InvariantBroken(f"{host.name} did not start: {not_started[0]}")
         self.simulation.run_until(max(self.run_ms, self.simulation.clock.now_ms + 1000))
         deadline_ms = self.simulation.clock.now_ms + PEACE_MS
-        while (missing := self.waits_for()) is not None:
+        while (problem := self.waits_for()) is not None:
             if self.simulation.clock.now_ms >= deadline_ms:
-                raise InvariantBroken(f"in peace, {missing}")
+                raise InvariantBroken(f"in peace, {problem}")
             self.simulation.run_until(self.simulation.clock.now_ms + CHECK_EVERY_MS)
         self.oracle.finish()
         if not self.simulation.run_until(self.simulation.clock.now_ms + PEACE_MS, self._has_one_metadata_offset):
@@ -195,11 +195,11 @@ class Cluster:
 
     def occurrences(self) -> dict[str, int]:
         """Count the notable events of this run, such as controller changes, which show what the run has exercised."""
-        found = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)
+        counts = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)
         for disk in self.audit.disks.values():
             for log in disk.logs.values():
-                found += Counter({f"{log.topic} compacted": log.compactions})
-        return {**found, "acks=1 record lost": self.oracle.weak_lost()}
+                counts += Counter({f"{log.topic} compacted": log.compactions})
+        return {**counts, "acks=1 record lost": self.oracle.weak_lost()}
 
     @property
     def beyond_budget(self) -> bool:

@@ -47,9 +47,9 @@ QUORUM_CUTS = ("quorum-cut", "quorum-cut-while-one-is-away")
 RESTART_MS = (20, 2500)  # Pairs like this are the bounds of a random duration.
 PAUSE_MS = (800, 4500)
 LONG_AWAY_MS = 7000
-# Replacing a disk takes longer than a leader of the quorum needs to notice that it has lost its majority.
+# The downtime for replacing a disk. It is long enough for a leader of the quorum to notice that it has lost its majority.
 REPLACEMENT_MS = (2000, 4000)
-# Long enough for a replica with stale metadata to remove transaction markers from the coordinators' logs.
+# The longest cut from the quorum: long enough for a replica with stale metadata to compact transaction markers away.
 CUT_OFF_MS = 16_000
 
 
@@ -68,7 +68,7 @@ class ClusterFaultPlan(FaultPlan):
         simulation.may_tear = lambda host: beyond_budget or self._may_tear(host)
 
     def _may_tear(self, host: Host) -> bool:
-        # A host that dies within a disk operation may have committed metadata since the last scan.
+        # The budget depends on the committed metadata, which may have changed since the last scan. So scan again first.
         self._audit.scan()
         return is_clean(host) or self._audit.budget.allows(host, "torn")
 
@@ -93,7 +93,7 @@ class ClusterFaultPlan(FaultPlan):
             "tear-all": lambda host: self._kill_some(len(self._hosts), "torn"),
             "isolate-all": lambda host: self._isolate_all(),
             "pause-two": self._pause_two,
-            "back-while-fenced": lambda host: self._die(host, self._rng.randint(0, 450)),
+            "back-while-fenced": lambda host: self._die(host, self._rng.randint(0, 450)),  # It restarts almost at once.
             "controller-cannot-reach-it": self._hide_from_controller,
             "controller-dies": lambda host: self._die(self._controller()),
             "controller-pauses": lambda host: self._pause(self._controller(), self._rng.randint(500, 5000)),
@@ -115,7 +115,7 @@ class ClusterFaultPlan(FaultPlan):
         """The host of the active controller, by the committed metadata."""
         return self._audit.hosts.get(self._audit.controller) or self._rng.choice(self._hosts)
 
-    def _rest(self, *hosts: Host) -> list[Host]:
+    def _other_brokers(self, *hosts: Host) -> list[Host]:  # Unlike the inherited `_others`, this leaves out clients.
         return [host for host in self._hosts if host not in hosts]
 
     # Crashes.
@@ -144,7 +144,7 @@ class ClusterFaultPlan(FaultPlan):
     def _die_while_fencing(self, host: Host) -> None:
         """Kill a broker, and the controller while it fences that broker."""
         controller = self._controller()
-        self._die(self._rng.choice(self._rest(controller)), 4000)
+        self._die(self._rng.choice(self._other_brokers(controller)), 4000)
         self._simulation.later(self._rng.randint(0, 400), lambda: self._die(controller, self._rng.randint(*RESTART_MS)))
 
     # Lost disks.
@@ -158,15 +158,15 @@ class ClusterFaultPlan(FaultPlan):
             self._audit.replace_disk(host)
 
     def _wipe_while_one_lags(self, host: Host) -> None:
-        """Let a minority miss some metadata. Then one of the others loses its disk, and the rest restart after it."""
-        others = self._rng.sample(self._rest(host), len(self._hosts) - 1)
-        lagging, complete = others[: len(others) // 2], others[len(others) // 2 :]
-        for other in lagging:
+        """Kill a minority, so that it misses metadata. Then wipe `host`, and keep the up-to-date brokers down for longest."""
+        others = self._rng.sample(self._other_brokers(host), len(self._hosts) - 1)
+        lagging_hosts, current_hosts = others[: len(others) // 2], others[len(others) // 2 :]
+        for other in lagging_hosts:
             self._die(other, 3000)
 
         def strike() -> None:
             self._wipe(host)
-            for other in complete:
+            for other in current_hosts:
                 self._die(other, LONG_AWAY_MS)
 
         self._simulation.later(self._rng.randint(1000, 2900), strike)
@@ -203,7 +203,7 @@ class ClusterFaultPlan(FaultPlan):
 
     def _isolate(self, host: Host, *, both: bool) -> None:
         """Cut a host off from the other brokers, or also from clients; in both directions, or in one."""
-        others = self._others(host) if self._rng.randrange(2) else [peer.name for peer in self._rest(host)]
+        others = self._others(host) if self._rng.randrange(2) else [peer.name for peer in self._other_brokers(host)]
         outward = [(host.name, other) for other in others]
         inward = [(other, host.name) for other in others]
         pairs = outward + inward if both else self._rng.choice((outward, inward))
@@ -211,7 +211,7 @@ class ClusterFaultPlan(FaultPlan):
 
     def _isolate_all(self) -> None:
         """Cut all brokers off from each other; each of them finds the others silent."""
-        pairs = [(host.name, other.name) for host in self._hosts for other in self._rest(host)]
+        pairs = [(host.name, other.name) for host in self._hosts for other in self._other_brokers(host)]
         self._part_for(pairs, self._rng.randint(500, 6000))
 
     def _part(self, host: Host) -> None:
@@ -222,7 +222,7 @@ class ClusterFaultPlan(FaultPlan):
     def _hide_from_controller(self, host: Host) -> None:
         """Cut only the route from the controller to a broker, or from the broker to the controller, or both."""
         controller = self._controller()
-        broker = self._rng.choice(self._rest(controller))
+        broker = self._rng.choice(self._other_brokers(controller))
         routes = [(broker.name, controller.name), (controller.name, broker.name)]
         self._part_for(self._rng.choice((routes, routes[:1], routes[1:])), self._rng.randint(1000, 6000))
 
@@ -233,7 +233,7 @@ class ClusterFaultPlan(FaultPlan):
         self._simulation.later(duration_ms, lambda: wires.let_in(host.name, PORT + 1))
 
     def _cut_off_while_one_is_away(self) -> None:
-        """Cut a coordinator's follower off from the quorum, so that it misses another replica's death; later kill the leader."""
+        """Cut a follower of an offsets partition off from the quorum, kill another follower, and later kill the leader."""
         partitions = [
             state for state in self._audit.view.partitions.values() if state.topic == CONSUMER_OFFSETS and state.leader >= 0
         ]
@@ -241,21 +241,21 @@ class ClusterFaultPlan(FaultPlan):
             return
         partition, hosts = self._rng.choice(partitions), self._audit.hosts
         leader = hosts[partition.leader]
-        stale, *_, away = (hosts[node_id] for node_id in partition.replicas if node_id != partition.leader)
-        self._cut_off_from_quorum(stale, CUT_OFF_MS)
-        self._die(away, CUT_OFF_MS + 3000)
+        stale_follower, *_, dead_follower = (hosts[node_id] for node_id in partition.replicas if node_id != partition.leader)
+        self._cut_off_from_quorum(stale_follower, CUT_OFF_MS)  # So this follower does not learn that the other one has died.
+        self._die(dead_follower, CUT_OFF_MS + 3000)
         self._simulation.later(CUT_OFF_MS + 2000, lambda: self._die(leader, self._rng.randint(*RESTART_MS)))
 
     def _followers_lag(self) -> None:
         """Cut followers off from a leader that clients still reach: ISRs shrink while it appends."""
         leader = self._rng.choice(self._hosts)
-        routes = [(other.name, leader.name) for other in self._rest(leader)]
-        chosen = routes if self._rng.randrange(2) else routes[:1]
-        self._part_for([*chosen, *((target, source) for source, target in chosen)], self._rng.randint(1500, 3500))
+        routes = [(other.name, leader.name) for other in self._other_brokers(leader)]
+        cut_routes = routes if self._rng.randrange(2) else routes[:1]
+        self._part_for([*cut_routes, *((target, source) for source, target in cut_routes)], self._rng.randint(1500, 3500))
 
     def _die_while_one_lags(self, host: Host) -> None:
         """Cut one follower off until it has left ISRs, then kill the leader: the other follower has all committed records."""
-        lagging = self._rng.choice(self._rest(host))
+        lagging = self._rng.choice(self._other_brokers(host))
         self._part_for([(host.name, lagging.name), (lagging.name, host.name)], 4000)
         self._simulation.later(self._rng.randint(2500, 3900), lambda: self._die(host, self._rng.randint(*RESTART_MS)))
 
@@ -281,7 +281,7 @@ class ClusterFaultPlan(FaultPlan):
     def _pause(self, host: Host, duration_ms: int) -> None:
         if self.over or host.broker is None:
             return
-        incarnation = host.incarnations
+        incarnation = host.incarnations  # Counts its starts. If it restarts meanwhile, the new process is not resumed.
         host.pause()
         self._simulation.later(
             duration_ms, lambda: host.resume() if host.incarnations == incarnation and host.broker is not None else None

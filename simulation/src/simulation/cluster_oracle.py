@@ -26,8 +26,7 @@ from simulation.oracle import NO_OFFSET, Commits, InvariantBroken, Oracle, Topic
 from simulation.replicas import COMPACTED
 from simulation.world import Host
 
-# This many leading bytes of a record's value contain the name of its producer.
-VALUE_HEAD = 64
+VALUE_HEAD = 64  # The length of the prefix of a record's value that contains the name of its producer.
 
 
 class ClusterOracle(Oracle):
@@ -36,14 +35,14 @@ class ClusterOracle(Oracle):
     def __init__(self, note: Callable[[str, str], None], audit: Audit, offsets_partitions: int) -> None:
         super().__init__(note)
         self.audit = audit
-        self.responses_lag = self.new_leaders_catch_up = True
-        # Whether retention is limited: then records missing at the start of a log are not lost.
-        self.expires = False
+        self.responses_lag = True  # Brokers may respond with outdated metadata.
+        self.new_leaders_catch_up = True  # A new leader may begin with a lower high watermark.
+        self.expires = False  # Whether retention is limited: then records missing at the start of a log are not lost.
         self._offsets_partitions = offsets_partitions
-        self._leaders: dict[tuple[UUID, int, int], int] = {}
+        self._leaders: dict[tuple[UUID, int, int], int] = {}  # Node ids by topic id, partition and leader epoch.
         # The offsets of the records of idempotent producers, by partition.
         self._places: dict[Key, dict[bytes, int]] = {}
-        self._requested_partitions: dict[str, set[int]] = {}
+        self._requested_partitions: dict[str, set[int]] = {}  # By topic name: every partition count that was requested.
         self.weak: dict[Key, set[bytes]] = {}  # Values that only the leader acknowledged (acks=1).
 
     @property
@@ -70,7 +69,7 @@ class ClusterOracle(Oracle):
                 raise
             self._lose(key, offset)
             self.partition(*key).known[offset] = value
-        self.audit.learn(key, offset, value)
+        self.audit.learn(key, offset, value)  # The audit will look for the record on every ISR member.
 
     def _check_not_duplicated(self, key: Key, offset: int, value: bytes) -> None:
         # A value is `producer/number|filler`.
@@ -85,7 +84,7 @@ class ClusterOracle(Oracle):
         partition = self.partition(*key)
         partition.lost.add(partition.known.pop(offset))
         partition.acknowledged.discard(offset)
-        partition.reused.add(offset)
+        partition.reused.add(offset)  # A new record may get this offset, and readers that are past it will not see that record.
         self.audit.committed.get(key, {}).pop(offset, None)
 
     def place_of(self, topic_id: UUID, index: int, value: bytes) -> int | None:
@@ -98,9 +97,9 @@ class ClusterOracle(Oracle):
         return partition is not None and partition.leader >= 0 and self.audit.hosts[partition.leader].name == host
 
     def told_leader(self, topic_id: UUID, index: int, node_id: int, epoch: int) -> None:
-        known = self._leaders.setdefault((topic_id, index, epoch), node_id)
-        if known != node_id:
-            raise broken(f"{self.where(topic_id, index)}: brokers {known} and {node_id} both lead in epoch {epoch}")
+        known_leader = self._leaders.setdefault((topic_id, index, epoch), node_id)
+        if known_leader != node_id:
+            raise broken(f"{self.where(topic_id, index)}: brokers {known_leader} and {node_id} both lead in epoch {epoch}")
 
     def coordinates(self, host: str, topic: str, key: str) -> bool:
         self.audit.scan()
@@ -158,7 +157,9 @@ class ClusterOracle(Oracle):
 
     def check_starts(self) -> None:
         """Check that, without retention, no log starts beyond the offset up to which a client has deleted records."""
-        for node_id, disk in self.audit.disks.items() if not self.expires else ():
+        if self.expires:
+            return
+        for node_id, disk in self.audit.disks.items():
             for key, log in disk.logs.items():
                 if key in self.partitions and log.start > self.deletable.get((log.topic, key[1]), 0):
                     raise broken(f"{self.where(*key)} begins at {log.start} on broker {node_id}, and nobody has deleted so much")
@@ -176,15 +177,15 @@ class ClusterOracle(Oracle):
             partition.acknowledged -= expired
             for offset in expired:
                 self._places.get(key, {}).pop(partition.known.pop(offset), None)
-            for done in self.processed.values():
-                done.get(key, set()).difference_update(expired)
+            for read_offsets in self.processed.values():
+                read_offsets.get(key, set()).difference_update(expired)
         for commits in self.commits.values():
             commits.forget_old()
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
-        exceeded = self.audit.budget.exceeded
+        exceeded_before = self.audit.budget.exceeded
         self.audit.crashes(host, mode)
-        self.machine_deaths += self.audit.budget.exceeded - exceeded
+        self.machine_deaths += self.audit.budget.exceeded - exceeded_before  # Only power cuts that may lose records count.
 
     def stopped(self, host: Host) -> None:
         self.audit.stopped(host)
@@ -193,8 +194,8 @@ class ClusterOracle(Oracle):
         self.audit.started(host)
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
-        """Return the acknowledged records that a group has not received. All replicas must be in sync, so losses are known."""
-        if self.forgiving:
+        """Return the acknowledged records that a group has not received, except lost ones. Call it with all replicas in sync."""
+        if self.forgiving:  # First count every record that its leader's log lacks as lost.
             self.audit.scan()
             for key, partition in self.audit.view.partitions.items():
                 if key in self.partitions and partition.leader >= 0:
@@ -207,30 +208,30 @@ class ClusterOracle(Oracle):
     def finish(self) -> None:
         """Check that all replicas are equal and have all guaranteed records. Call it after the faults, with full ISRs."""
         for key, partition in self.audit.view.partitions.items():
-            if partition.topic == COMPACTED:
+            if partition.topic == COMPACTED:  # The compacted test topic, which the client in `compacted` checks instead.
                 continue
             logs = [self.audit.disks[node_id].logs[key] for node_id in partition.replicas]
-            first, where = logs[0], self.where(*key)
+            first_log, where = logs[0], self.where(*key)
             for log in logs[1:]:
-                start = max(first.start, log.start)
-                # Each replica compacts at its own time.
-                offsets = first.records.keys() & log.records if log.has_gaps else first.records.keys() | log.records
-                if any(first.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
+                start = max(first_log.start, log.start)
+                # Each replica compacts at its own time, so in a compacted log compare only the offsets that both still have.
+                offsets = first_log.records.keys() & log.records if log.has_gaps else first_log.records.keys() | log.records
+                if any(first_log.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
                     raise broken(f"{where}: the replicas differ at the end")
             if partition.topic in (OFFSETS_TOPIC, TRANSACTION_STATE) and not self.forgiving:
                 self.compare_states(partition.topic, key[1], partition.replicas)
             if key in self.partitions and key[0] not in self.doomed:
-                self._check_final_records(key, first.records, first.start)
+                self._check_final_records(key, first_log.records, first_log.start)
 
     def compare_states(self, topic: str, index: int, replicas: tuple[int, ...], prefix: bytes = b"") -> None:
         """Check that every replica would load the same committed offsets, groups and transactions if it became the coordinator.
 
         Only the keys that begin with `prefix` are compared. Raises InvariantBroken if their values differ.
         """
-        first, *others = [stored_state(self.audit.hosts[node_id], topic, index) for node_id in replicas]
+        first_state, *others = [stored_state(self.audit.hosts[node_id], topic, index) for node_id in replicas]
         for node_id, state in zip(replicas[1:], others, strict=True):
-            if different := [key for key, _ in state.items() ^ first.items() if key.startswith(prefix)]:
-                key = min(different)
+            if differing_keys := [key for key, _ in state.items() ^ first_state.items() if key.startswith(prefix)]:
+                key = min(differing_keys)
                 raise broken(f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}")
 
     def _check_final_records(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
@@ -238,11 +239,11 @@ class ClusterOracle(Oracle):
         for offset, value in list(partition.known.items()):
             if offset >= start and records.get(offset) != value:
                 if not self.forgiving:
-                    found = records.get(offset, b"nothing")[:32]
-                    raise broken(f"{where}: {value[:32]!r} was committed at {offset}, at the end there is {found!r}")
+                    actual = records.get(offset, b"nothing")[:32]
+                    raise broken(f"{where}: {value[:32]!r} was committed at {offset}, at the end there is {actual!r}")
                 self._lose(key, offset)
         if not self.forgiving:
-            self.check_places(where, records)
+            self.check_places(where, records)  # No duplicates, and each producer's records are in order.
 
     def weak_lost(self) -> int:
         """Return how many records acknowledged with acks=1 are lost at the end."""

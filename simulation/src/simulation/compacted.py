@@ -54,11 +54,10 @@ class CompactedTopic(CheckedClient):
         # The records of the current pass. A scripted test sets `hesitates` to pause the reader in the middle of a pass.
         self.found: Found = {}
         self.hesitates = False
-        self._writes = True
+        self._is_writing = True
         self.stopping = False
         self.readings = 0  # The number of complete passes.
-        # Whether the whole topic was read after the last write.
-        self.is_done = False
+        self.is_done = False  # Whether the whole topic was read after the last write.
         self.spawn(self._write())
         self.spawn(self._read())
 
@@ -70,14 +69,14 @@ class CompactedTopic(CheckedClient):
             value = b"%d" % number if self.rng.randrange(3) or not self._deletes else None
             yield from self.write(key, value)
             yield self.sleep(0, WRITE_PAUSE_MS)
-        self._writes = False
+        self._is_writing = False
 
     def write(self, key: bytes, value: bytes | None) -> Script:
         """Write a value, or a tombstone for None, and return its offset. Only one write per key may be in flight."""
         self._in_flight.add(key)
         offset = yield from self._send(key, value)
         if key not in self._newest or self._newest[key].offset < offset:
-            self._newest[key] = Record(offset, 0, key, value)
+            self._newest[key] = Record(offset, 0, key, value)  # The timestamp, 0, is not used.
         self._in_flight.remove(key)
         return offset
 
@@ -90,38 +89,38 @@ class CompactedTopic(CheckedClient):
                 topic = TopicProduceData(topic_id=self._topic_id, partition_data=[data])
                 response = yield self.asked(ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[topic]), host=leader.host)
                 if isinstance(response, ProduceResponse):
-                    found = response.responses[0].partition_responses[0]
-                    code = error_of(found.error_code)
+                    result = response.responses[0].partition_responses[0]
+                    code = error_of(result.error_code)
                     if code is ErrorCode.NONE:
-                        return found.base_offset
+                        return result.base_offset
                     if code not in RETRIABLE:
-                        raise broken(f"{COMPACTED}: a produce ended in {code.name}: {found.error_message}")
+                        raise broken(f"{COMPACTED}: a produce ended in {code.name}: {result.error_message}")
                 self.routes.doubt(self._topic_id, 0)  # Look the leader up again.
             yield self.sleep(*RETRY_MS)
 
     def _read(self) -> Script:
         while not self.is_done:
             yield self.sleep(*RETRY_MS)
-            is_last = not self._writes
+            is_last_pass = not self._is_writing
             leader = yield from self.leader_of(self._topic_id, 0)
             if leader is not None and (yield from self._read_all(leader.host)):
                 self.readings += 1
-                self.is_done = is_last
+                self.is_done = is_last_pass
             self.found = {}
 
     def _read_all(self, host: str) -> Script:
-        """Read and check the whole topic from one replica. Returns False if the leader changed or the pass took too long."""
+        """Read and check the whole topic from one replica. Returns False if a fetch failed or the pass took too long."""
         position, deadline_ms = 0, self.simulation.clock.now_ms + DELETE_RETENTION_MS
         while position <= max((record.offset for record in self._newest.values()), default=-1):
-            wanted = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
-            request = FetchRequest(max_bytes=FETCH_BYTES, topics=[FetchTopic(topic_id=self._topic_id, partitions=[wanted])])
+            partition = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
+            request = FetchRequest(max_bytes=FETCH_BYTES, topics=[FetchTopic(topic_id=self._topic_id, partitions=[partition])])
             response = yield self.asked(request, host=host, purpose="reading")
-            late = self.simulation.clock.now_ms >= deadline_ms
-            part: Any = response.responses[0].partitions[0] if isinstance(response, FetchResponse) else None
-            if late or part is None or part.error_code:
+            is_late = self.simulation.clock.now_ms >= deadline_ms
+            data: Any = response.responses[0].partitions[0] if isinstance(response, FetchResponse) else None
+            if is_late or data is None or data.error_code:
                 self.routes.doubt(self._topic_id, 0)
                 return False
-            for header, batch in iter_batches(part.records or b""):
+            for header, batch in iter_batches(data.records or b""):
                 self.found |= {record.key: record for record in iter_records(batch, header) if record.offset >= position}
                 position = max(position, header.next_offset)
             yield self.sleep(0, READ_PAUSE_MS)
@@ -130,12 +129,15 @@ class CompactedTopic(CheckedClient):
         self._check(self.found)
         return True
 
-    def _check(self, found: Found) -> None:
+    def _check(self, records: Found) -> None:
         for key, newest in self._newest.items():
-            read = found.get(key)
-            if key in self._in_flight or (read is not None and read.offset >= newest.offset):
+            record = records.get(key)
+            # A key with a write in flight may have either value. A later offset is from a repeated or newer write.
+            if key in self._in_flight or (record is not None and record.offset >= newest.offset):
                 continue
             if newest.value is not None:
-                raise broken(f"{COMPACTED}: {newest.value!r} of {key!r} was acknowledged at {newest.offset}, a reader has {read}")
-            if read is not None and read.value is not None:
-                raise broken(f"{COMPACTED}: {key!r} was deleted at {newest.offset}, and a reader still has {read}")
+                raise broken(
+                    f"{COMPACTED}: {newest.value!r} of {key!r} was acknowledged at {newest.offset}, a reader has {record}"
+                )
+            if record is not None and record.value is not None:  # The key was deleted; its tombstone itself may be gone.
+                raise broken(f"{COMPACTED}: {key!r} was deleted at {newest.offset}, and a reader still has {record}")

@@ -132,7 +132,7 @@ class Consumer(CheckedClient):
             self.coordinator = None
 
     def _check(self, code: int, what: str, *, passing: bool = False) -> bool:
-        """Return whether `code` is a success, or raise Rejoin. With `passing`, a retriable error in a cluster returns False."""
+        """Return True on success, or raise Rejoin. With `passing`, a retriable error in a cluster returns False instead."""
         error = error_of(code)
         if error is ErrorCode.NONE:
             return True
@@ -148,9 +148,9 @@ class Consumer(CheckedClient):
         raise broken(f"{self.name}: {what} ended in {error.name}")
 
     def _join(self) -> Script:
-        finding = FindCoordinatorRequest(key_type=0, coordinator_keys=[self.group])
-        found, _ = yield from self.retried("the coordinator", lambda: finding, lambda r: r.coordinators[0].error_code)
-        self.coordinator = found.coordinators[0].host
+        lookup = FindCoordinatorRequest(key_type=0, coordinator_keys=[self.group])  # Type 0 is a group.
+        lookup_response, _ = yield from self.retried("the coordinator", lambda: lookup, lambda r: r.coordinators[0].error_code)
+        self.coordinator = lookup_response.coordinators[0].host
         request = JoinGroupRequest(
             group_id=self.group,
             session_timeout_ms=self.timeouts.session_ms,
@@ -194,24 +194,24 @@ class Consumer(CheckedClient):
     def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
         """Continue from the group's committed offsets."""
         self.positions = {}
-        wanted: dict[str, list[int]] = {}
+        indexes_by_topic: dict[str, list[int]] = {}
         for topic, index in assigned:
-            wanted.setdefault(topic, []).append(index)
-        topics = [OffsetFetchRequestTopics(name=name, partition_indexes=indexes) for name, indexes in wanted.items()]
+            indexes_by_topic.setdefault(topic, []).append(index)
+        topics = [OffsetFetchRequestTopics(name=name, partition_indexes=indexes) for name, indexes in indexes_by_topic.items()]
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self.group, topics=topics)])
-        settled = {key: self.oracle.settled(self.group, *key) for key in assigned}  # The last acknowledged commits.
+        last_commits = {key: self.oracle.settled(self.group, *key) for key in assigned}  # Last acknowledged commits.
         host = self.coordinator or ""
-        asked = self.oracle.asks(host, self.group)  # The coordinator's epoch at the time of the request.
+        epoch = self.oracle.asks(host, self.group)  # The coordinator's epoch at the time of the request.
         response = yield from self._ask("committed offsets", request, version_max=NAMED_UNTIL)
         if response is None:
             raise Rejoin("no answer to OffsetFetch")
         self._check(response.groups[0].error_code, "OffsetFetch")
         for topic in response.groups[0].topics:
-            for found in topic.partitions:
-                self._check(found.error_code, "OffsetFetch")
-                key = (topic.name, found.partition_index)
-                self.oracle.committed(self.group, *key, found.committed_offset, since=settled[key], host=host, asked=asked)
-                self.positions[key] = max(found.committed_offset, 0)
+            for entry in topic.partitions:
+                self._check(entry.error_code, "OffsetFetch")
+                key = (topic.name, entry.partition_index)
+                self.oracle.committed(self.group, *key, entry.committed_offset, since=last_commits[key], host=host, asked=epoch)
+                self.positions[key] = max(entry.committed_offset, 0)  # -1 means that nothing was committed.
 
     def _consume(self) -> Script:
         while not self.leaving:
@@ -228,37 +228,37 @@ class Consumer(CheckedClient):
 
     def _fetch(self) -> Script:
         """Fetch from all leaders at the same time, from each the partitions that it leads."""
-        wanted: dict[str, dict[tuple[str, int], Leader]] = {}
+        leaders_by_host: dict[str, dict[tuple[str, int], Leader]] = {}
         for name, index in self.positions:
             leader = yield from self.leader_of(self.topics[name][0], index)
             if leader is not None:
-                wanted.setdefault(leader.host, {})[name, index] = leader
-        if not wanted:
+                leaders_by_host.setdefault(leader.host, {})[name, index] = leader
+        if not leaders_by_host:
             yield self.sleep(*RETRY_MS)
             return
         self.doing = "records"
         floors = {  # The high watermarks seen so far. The responses must not show lower ones.
             key: self.oracle.high_watermark(self.topics[key[0]][0], key[1], self._request_epoch(leader))
-            for leaders in wanted.values()
+            for leaders in leaders_by_host.values()
             for key, leader in leaders.items()
         }
         steps = [
             self.asked(self._request(leaders), version_max=self.version_max, host=host, purpose="reading")
-            for host, leaders in wanted.items()
+            for host, leaders in leaders_by_host.items()
         ]
         responses = yield all_of(steps)
         self.doing = "nothing"
-        for response, leaders in zip(responses, wanted.values(), strict=True):
+        for response, leaders in zip(responses, leaders_by_host.values(), strict=True):
             if not isinstance(response, FetchResponse):
                 for name, index in leaders:
                     self.routes.doubt(self.topics[name][0], index)
                 yield self.sleep(*RETRY_MS)
                 continue
             names = {topic_id: name for name, (topic_id, _) in self.topics.items()}
-            for found in response.responses:
-                name = names[found.topic_id] if self.version_max is None else found.topic
-                for data in found.partitions:
-                    self._take(name, data, floors[name, data.partition_index], leaders[name, data.partition_index])
+            for topic in response.responses:
+                name = names[topic.topic_id] if self.version_max is None else topic.topic
+                for data in topic.partitions:
+                    self._handle_partition(name, data, floors[name, data.partition_index], leaders[name, data.partition_index])
 
     def _request(self, leaders: dict[tuple[str, int], Leader]) -> FetchRequest:
         topics: dict[str, FetchTopic] = {}
@@ -278,28 +278,29 @@ class Consumer(CheckedClient):
         """Return the leader epoch to send in a fetch. Old versions send none, so the leader of another epoch may respond."""
         return leader.epoch if self.version_max is None or self.version_max >= EPOCHS_SINCE else NO_EPOCH
 
-    def _take(self, name: str, data: PartitionData, floor: int, leader: Leader) -> None:
+    def _handle_partition(self, name: str, data: PartitionData, floor: int, leader: Leader) -> None:
         """Handle one partition of a Fetch response: check its error or its records, and advance the position."""
-        key = (name, data.partition_index)
+        index, topic_id = data.partition_index, self.topics[name][0]
+        key = (name, index)
         code = error_of(data.error_code)
         if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self.oracle.leads(self.topics[name][0], key[1], leader.host):
-                # The leader was replaced and does not know it yet; a client that knows only its epoch cannot notice that either.
-                self.routes.doubt(self.topics[name][0], key[1])
+            if not self.oracle.leads(topic_id, index, leader.host):
+                # This broker was replaced as leader without knowing it, so its error proves nothing. Look up the new leader.
+                self.routes.doubt(topic_id, index)
                 return
-            start = self.oracle.start_of(self.topics[name][0], key[1])
+            start = self.oracle.start_of(topic_id, index)  # Retention may have deleted the records below it.
             if self.positions[key] < start:
-                self.note(f"{name}-{key[1]}: {self.positions[key]} has expired, going on at {start}")
+                self.note(f"{name}-{index}: {self.positions[key]} has expired, going on at {start}")
                 self.positions[key] = start
                 return
             if not self.oracle.machine_deaths:  # Only a power cut may shorten a log.
-                raise broken(f"{self.name}: {name}-{key[1]} does not reach {self.positions[key]}, from where it was read")
-            self.note(f"{name}-{key[1]}: {self.positions[key]} is out of range")
+                raise broken(f"{self.name}: {name}-{index} does not reach {self.positions[key]}, from where it was read")
+            self.note(f"{name}-{index}: {self.positions[key]} is out of range")
             self.positions[key] = 0
             return
         if code is not ErrorCode.NONE:
             if code not in RETRIABLE:
-                raise broken(f"{self.name}: a fetch from {name}-{key[1]} ended in {code.name}")
+                raise broken(f"{self.name}: a fetch from {name}-{index} ended in {code.name}")
             if code in STALE_METADATA:
                 self._update_leader(name, data)
             return
@@ -310,19 +311,17 @@ class Consumer(CheckedClient):
                 records += [record for record in iter_records(batch, header) if record.offset >= self.positions[key]]
         except KafkaError as error:
             raise broken(
-                f"{self.name}: what was read from {name}-{key[1]} at {self.positions[key]} is damaged: {error}"
+                f"{self.name}: what was read from {name}-{index} at {self.positions[key]} is damaged: {error}"
             ) from error
         epoch = self._request_epoch(leader)
-        self.oracle.fetched(
-            self.group, self.topics[name][0], key[1], records, high_watermark=data.high_watermark, floor=floor, epoch=epoch
-        )
+        self.oracle.fetched(self.group, topic_id, index, records, high_watermark=data.high_watermark, floor=floor, epoch=epoch)
         if records:
             expected = range(self.positions[key], self.positions[key] + len(records))
             if [record.offset for record in records] != list(expected):
-                raise broken(f"{self.name}: asked {name}-{key[1]} from {expected.start}, got {[r.offset for r in records]}")
+                raise broken(f"{self.name}: asked {name}-{index} from {expected.start}, got {[r.offset for r in records]}")
             self.positions[key] = records[-1].offset + 1
             self._uncommitted.add(key)
-            self.note(f"{name}-{key[1]}: read up to {self.positions[key]} of {data.high_watermark}")
+            self.note(f"{name}-{index}: read up to {self.positions[key]} of {data.high_watermark}")
 
     def _update_leader(self, name: str, data: PartitionData) -> None:
         """Update the routes after a leader change. The response may name the new leader (KIP-951)."""
@@ -333,11 +332,11 @@ class Consumer(CheckedClient):
             self.routes.hear(topic_id, data.partition_index, leader.leader_id, leader.leader_epoch, by_id=by_id)
 
     def _commit(self) -> Script:
-        numbers: dict[tuple[str, int], int] = {}
+        commit_ids: dict[tuple[str, int], int] = {}  # By partition: the serial number that the oracle gave this commit.
         topics: dict[str, OffsetCommitRequestTopic] = {}
         for name, index in sorted(self._uncommitted):
             offset = self.positions[name, index]
-            numbers[name, index] = self.oracle.commit_sent(self.group, name, index, offset)
+            commit_ids[name, index] = self.oracle.commit_sent(self.group, name, index, offset)
             topics.setdefault(name, OffsetCommitRequestTopic(name=name)).partitions.append(
                 OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")
             )
@@ -347,19 +346,19 @@ class Consumer(CheckedClient):
             member_id=self.member_id,
             topics=list(topics.values()),
         )
-        for key, number in numbers.items():
-            self.oracle.commit_doubted(self.group, *key, number, self.generation)  # Its outcome is unknown until the response.
+        for key, number in commit_ids.items():
+            self.oracle.commit_doubted(self.group, *key, number, self.generation)  # Pending until the response.
         response = yield from self._ask("to commit", request, version_max=NAMED_UNTIL)
         if response is None:
             return
         for topic in response.topics:
-            for found in topic.partitions:
-                if not self._check(found.error_code, "OffsetCommit", passing=True):
+            for partition in topic.partitions:
+                if not self._check(partition.error_code, "OffsetCommit", passing=True):
                     continue
-                key = (topic.name, found.partition_index)
-                self.oracle.commit_acknowledged(self.group, *key, numbers[key], self.generation)
+                key = (topic.name, partition.partition_index)
+                self.oracle.commit_acknowledged(self.group, *key, commit_ids[key], self.generation)
                 self._uncommitted.discard(key)
-                self.note(f"committed {self.oracle.commits[self.group, *key].sent[numbers[key]]} of {key[0]}-{key[1]}")
+                self.note(f"committed {self.oracle.commits[self.group, *key].sent[commit_ids[key]]} of {key[0]}-{key[1]}")
 
     def _send_heartbeat(self) -> Script:
         request = HeartbeatRequest(group_id=self.group, generation_id=self.generation, member_id=self.member_id)

@@ -22,17 +22,15 @@ EVENTS, LATER_EVENTS = "events", "events-later"
 SUBSCRIPTIONS = (Subscription((EVENTS, LATER_EVENTS)), Subscription((EVENTS,)), Subscription(regex="events(-.+)?"))
 # Probabilities that a new member uses the classic protocol (one is drawn per run), and that a slot has a static member.
 CLASSIC, STATIC = (0, 0.3, 0.6), 0.4
-# How long a replaced member keeps running beside its successor.
-OVERLAP_MS = (0, 2500)
-# A run continues after the faults until it has written this many records.
-RECORDS_MIN = 30
+OVERLAP_MS = (0, 2500)  # how long a replaced member keeps running beside its successor
+RECORDS_MIN = 30  # a run continues after the faults until it has written this number of records
 
 
 class ConsumerTeam(Team[Member]):
     """Runs the members of one consumer group. `classic` is the probability that the next one uses the classic protocol."""
 
     group, topic, partitions, partitions_max = GROUP, EVENTS, 3, 4
-    pace = Pace(records_max=4, pause_ms_max=2000, long_every=10**9, filler_max=0)
+    pace = Pace(records_max=4, pause_ms_max=2000, long_every=10**9, filler_max=0)  # the producer's load: few, small records
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin, hosts)
@@ -40,6 +38,7 @@ class ConsumerTeam(Team[Member]):
         self.classic: float = self.rng.choice(CLASSIC)
         self.instance_ids = [f"instance-{place}" if self.rng.random() < STATIC else None for place in range(PLACES)]
         self.subscriptions: Sequence[Subscription] = SUBSCRIPTIONS
+        # `on_delicate` times a fault to hit a member's critical step. It is replaced later, so the lambda looks it up each time.
         self._context = GroupContext(self, {}, self.ownership, self.occurred, lambda: self.on_delicate())  # noqa: PLW0108
         # A topic that only the regular expression matches, and that is deleted again.
         self._temporary_topic: UUID | None = None
@@ -67,9 +66,9 @@ class ConsumerTeam(Team[Member]):
         }
 
     def _overlap(self, place: int) -> None:  # starts a successor while the old member keeps running for a while
-        before = self.members[place]
+        old_member = self.members[place]
         self.replace(place)
-        self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda: setattr(before, "leaving", True))
+        self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda: setattr(old_member, "leaving", True))
 
     def _resubscribe(self, place: int) -> None:
         if isinstance(member := self.members[place], ConsumerMember):
@@ -77,12 +76,13 @@ class ConsumerTeam(Team[Member]):
 
     def _change_protocol(self) -> None:
         """Begin a rolling restart into the protocol that fewer members use."""
-        self.classic = int(sum(isinstance(member, ClassicMember) for member in self.members) * 2 < PLACES)
+        classic_count = sum(isinstance(member, ClassicMember) for member in self.members)
+        self.classic = int(classic_count * 2 < PLACES)  # 1 or 0: every new member is classic, or none is
         for member in self.members:
-            if isinstance(member, ClassicMember) != self.classic:
+            if isinstance(member, ClassicMember) != self.classic:  # it leaves, and `Team` starts a successor
                 self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda member=member: setattr(member, "leaving", True))  # type: ignore[misc]
 
-    def _change_topics(self) -> Script:
+    def _change_topics(self) -> Script:  # creates the second subscribed topic, or creates or deletes the temporary one
         if LATER_EVENTS not in self._context.topics and self.rng.randrange(2):
             self._context.topics[LATER_EVENTS] = (yield from self.admin.create_topic(LATER_EVENTS, 1)), 1
         elif self._temporary_topic is None:
@@ -100,11 +100,11 @@ class ConsumerTeam(Team[Member]):
         return self.source.written >= RECORDS_MIN
 
     def _settle(self) -> Script:
-        self.source.stopping = True
+        self.source.stopping = True  # `source` is the producer
         for member in self.living:
             if isinstance(member, ConsumerMember):
                 member.clings = False  # from now on it gives up revoked partitions
-            member.leaving |= member not in self.members
+            member.leaving |= member not in self.members  # a member that already has a successor must leave
         yield from self.wait_for(lambda: self.unsettled() or self._unread())
 
     def unsettled(self) -> str | None:
@@ -115,8 +115,8 @@ class ConsumerTeam(Team[Member]):
             if member.leaving or member.left or member.lease_ms <= self.simulation.clock.now_ms:
                 return f"{member.name} is no member, and waits for {member.doing}"
             subscribed = self._partitions_of(member.subscription)
-            if others := member.belief.owned - subscribed:
-                return f"{member.name} owns {self.oracle.where(*min(others))}, which it does not subscribe to"
+            if strays := member.belief.owned - subscribed:
+                return f"{member.name} owns {self.oracle.where(*min(strays))}, which it does not subscribe to"
             if isinstance(member, ConsumerMember) and member.belief.owned != member.assigned:
                 return f"{member.name} has partitions to give up"
             owned |= member.belief.owned
@@ -124,7 +124,7 @@ class ConsumerTeam(Team[Member]):
         return f"{self.oracle.where(*min(wanted - owned))} has no owner" if wanted - owned else None
 
     def _partitions_of(self, subscription: Subscription) -> set[Key]:
-        """List the subscribed partitions by a broker's metadata: a timed-out request may have recreated a deleted topic."""
+        """List the subscribed partitions. Use the brokers' metadata, as a late request may have recreated a deleted topic."""
         images = [host.broker.metadata.image for host in self.hosts if host.broker is not None]
         topics = max(images, key=lambda image: image.offset).topics if images else {}
         return {

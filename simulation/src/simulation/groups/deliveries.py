@@ -23,10 +23,7 @@ from simulation.groups.kinds import DELIVERY_LIMIT, LOCK_MS
 from simulation.groups.process import REQUEST_TIMEOUT_MS
 from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 
-# A broker may still serve a fetch this long after it was sent.
-SERVED_WITHIN_MS = REQUEST_TIMEOUT_MS + 500
-
-
+SERVED_WITHIN_MS = REQUEST_TIMEOUT_MS + 500  # the longest time after sending at which a broker may still serve a fetch
 FINAL = (AcknowledgeType.ACCEPT, AcknowledgeType.REJECT)
 
 
@@ -98,20 +95,21 @@ class Deliveries:
         """Return an upper bound for a record's delivery count, including fetches whose responses were lost."""
         holds = self.fates.get((index, offset), Fate()).holds
         count = max((hold.count for hold in holds), default=0)
+        # Each unanswered fetch may have raised the count, if it could be served after the delivery with the highest known count.
         since_ms = min((hold.asked_ms for hold in holds if hold.count == count), default=written_ms)
-        unseen = [
+        unseen_fetches = [
             fetch
             for fetch in self.unanswered
             if index in fetch.indexes and since_ms - SERVED_WITHIN_MS < fetch.asked_ms < before_ms
         ]
-        return count + len(unseen)
+        return count + len(unseen_fetches)
 
     def delivered(self, hold: Hold) -> None:
         """Record and check a delivery. Its fetch must still be in `unanswered`."""
         history, where = self._history_of(hold), self._where(hold)
-        most = min(self.most_deliveries(hold.index, hold.offset, hold.written_ms or 0), DELIVERY_LIMIT)
-        if not 1 <= hold.count <= most:
-            raise broken(f"{where} has the delivery count {hold.count}, and can have been delivered {most} times")
+        count_max = min(self.most_deliveries(hold.index, hold.offset, hold.written_ms or 0), DELIVERY_LIMIT)
+        if not 1 <= hold.count <= count_max:
+            raise broken(f"{where} has the delivery count {hold.count}, and can have been delivered {count_max} times")
         for promise in history.promises:
             self._check_kept(promise, hold)
         self._occurred["record delivered again"] += bool(history.holds)
@@ -124,13 +122,15 @@ class Deliveries:
 
     def _check_kept(self, promise: Promise, hold: Hold) -> None:
         """Check that the delivery `hold` does not contradict an acknowledgement that was confirmed before it."""
-        before = promise.hold
-        if hold.epoch is None or before.epoch is None or (hold.epoch, hold.asked_ms) <= (before.epoch, promise.answered_ms):
-            return
-        confirmation = f"{before.member}'s {promise.verdict.name} of delivery {before.count} was confirmed"
+        promised_hold = promise.hold
+        if hold.epoch is None or promised_hold.epoch is None:
+            return  # their order is unknown
+        if (hold.epoch, hold.asked_ms) <= (promised_hold.epoch, promise.answered_ms):
+            return  # by leader epoch and then by time, the delivery may have come before the confirmation
+        confirmation = f"{promised_hold.member}'s {promise.verdict.name} of delivery {promised_hold.count} was confirmed"
         if promise.verdict in FINAL:
             raise broken(f"{self._where(hold)} is delivered again, to {hold.member}, after {confirmation}")
-        if hold.count <= before.count:
+        if hold.count <= promised_hold.count:
             raise broken(f"{self._where(hold)} has the delivery count {hold.count} after {confirmation}")
 
     def goes_on(self, hold: Hold, until_ms: int) -> None:
@@ -144,7 +144,7 @@ class Deliveries:
             if other is not hold and overlap and other.epoch == hold.epoch is not None:  # both in the same, known leader epoch
                 raise broken(f"{self._where(hold)} has two holders: {other.member} and {hold.member}")
 
-    def sent(self, hold: Hold, verdict: AcknowledgeType) -> None:
+    def sent(self, hold: Hold, verdict: AcknowledgeType) -> None:  # records that an acknowledgement was sent
         self._history_of(hold).finishes += verdict in FINAL
 
     def is_certain(self, hold: Hold, now_ms: float) -> bool:
@@ -160,13 +160,14 @@ class Deliveries:
             raise broken(f"{hold.member} holds {self._where(hold)} for {hold.locked_until_ms - now_ms} ms more, and is refused")
 
     def confirmed(self, hold: Hold, verdict: AcknowledgeType, *, sent_ms: int, now_ms: int) -> None:
-        """Record a confirmed acknowledgement. Brokers also confirm, and ignore, those of records that they have archived."""
+        """Record a confirmed acknowledgement. A broker confirms but ignores one for a record archived at the delivery limit."""
         self._occurred[f"{verdict.name} confirmed"] += 1
         is_certain = self.is_certain(hold, now_ms)
         if verdict is AcknowledgeType.RENEW:
             hold.locked_until_ms = sent_ms + LOCK_MS if is_certain else hold.locked_until_ms
             return
         may_be_used_up = self.most_deliveries(hold.index, hold.offset, hold.written_ms or 0) >= DELIVERY_LIMIT
+        # The confirmation promises nothing for an offset without a record (GAP), or one that may be deleted or archived.
         if verdict is AcknowledgeType.GAP or hold.offset < self._deleted_below(hold.index) or (may_be_used_up and not is_certain):
             return
         history, promise = self._history_of(hold), Promise(hold, verdict, now_ms)
@@ -182,7 +183,7 @@ class Deliveries:
         history = self.fates.get((index, offset), Fate())
         if history.finishes or offset < self._deleted_below(index):
             return
-        if (most := self.most_deliveries(index, offset, written_ms, passed_ms)) < DELIVERY_LIMIT:
-            raise broken(f"{self._topic}-{index}@{offset} is lost: nobody has acknowledged it, in at most {most} deliveries")
+        if (count_max := self.most_deliveries(index, offset, written_ms, passed_ms)) < DELIVERY_LIMIT:
+            raise broken(f"{self._topic}-{index}@{offset} is lost: nobody has acknowledged it, in at most {count_max} deliveries")
         is_seen = any(hold.count == DELIVERY_LIMIT for hold in history.holds)
         self._occurred["record used up" if is_seen else "record used up unseen"] += 1

@@ -80,7 +80,8 @@ class Member(Process, Consumer):
         """Send a request to the coordinator, and check that it accepts no commit or heartbeat of a superseded member."""
         if hasattr(request, "group_instance_id"):
             request.group_instance_id = self.instance_id
-        self.doing, superseded = what, self.belief.superseded
+        self.doing = what
+        superseded = self.belief.superseded  # as of sending: None, or which partition has gone to whom
         response = yield from self.ask_coordinator(request, version_max)
         self.doing = "nothing"
         if superseded is None or response is None:
@@ -112,9 +113,9 @@ class ClassicMember(Member):
         yield from super()._join()
 
     def _assign(self, joined: Any) -> list[SyncGroupRequestAssignment]:
-        """Compute the assignment as the group's leader, and note if the assignment in force is for other topics.
+        """Compute the assignment as the group's leader. If the assignment in force is for other topics, rejoin later.
 
-        That happens because a static member that replaces the leader causes no rebalance (KIP-814), even if topics have changed.
+        A static member that replaces the leader causes no rebalance (KIP-814), so the group keeps the old leader's assignment.
         """
         if not joined.skip_assignment:
             self._context.assigned[self.generation] = self.topics
@@ -125,7 +126,7 @@ class ClassicMember(Member):
         sent_ms = self.now_ms
         response = yield from super()._ask(what, request, version_max=version_max)
         if response is not None and isinstance(request, SyncGroupRequest):
-            self._synced_ms = sent_ms
+            self._synced_ms = sent_ms  # the lease of the new assignment is counted from here
         elif response is not None and isinstance(request, HeartbeatRequest):
             if not response.error_code:
                 self._confirm(sent_ms, sent_ms + SESSION_MS)
@@ -155,7 +156,7 @@ class ClassicMember(Member):
 
 
 class ConsumerMember(Member):
-    """A member with the protocol of KIP-848. `generation` is its member epoch. In heartbeat version 0 it is given its id."""
+    """A member with the protocol of KIP-848. `generation` is its member epoch. In version 0 the coordinator picks its id."""
 
     def __init__(self, context: GroupContext, name: str, instance_id: str | None, subscription: Subscription) -> None:
         super().__init__(context, name, instance_id)
@@ -163,27 +164,26 @@ class ConsumerMember(Member):
         self.generation = JOIN_EPOCH
         # The coordinator's latest assignment. The member owns more than this until it has given up the revoked partitions.
         self.assigned: set[Key] = set()
-        # While this is set, the member does not give up revoked partitions.
-        self.clings = False
-        # A static member inherits its predecessor's regular expression, which version 0 cannot clear.
+        self.clings = False  # while this is set, the member does not give up revoked partitions
+        # The heartbeat version. 0 has no regular expression, which a static member must send to clear its predecessor's.
         self._version = 1 if subscription.regex or self.rng.randrange(4) or instance_id else 0
         self.member_id = f"{name}-id" if self._version else ""
         self._assignor = self.rng.choice((None, "uniform", "range"))
         # The values last sent to the coordinator.
         self._sent_subscription: Subscription | None = None
         self._sent_owned: set[Key] | None = None
-        # The send time of the last heartbeat whose response revoked none of the partitions owned at that time. The rebalance
-        # timeout is counted from then, because the coordinator does not know what the member gave up after sending.
+        # The send time of the last heartbeat whose response revoked nothing. The coordinator's rebalance timeout for giving up
+        # partitions cannot have started earlier, so the lease is counted from this time.
         self._last_unrevoked_ms = 0
         self._has_stopped_reading = False
 
     def subscribe(self, subscription: Subscription) -> None:
-        if self._version or not subscription.regex:
+        if self._version or not subscription.regex:  # version 0 cannot send a regular expression
             self.subscription = subscription
 
     def _run(self) -> Script:
         self.spawn(self._read())
-        while not self._has_stopped_reading:
+        while not self._has_stopped_reading:  # sends heartbeats until `_read` has ended, and then leaves the group
             pause_ms = yield from self._send_heartbeat()
             until_ms = self.now_ms + pause_ms
             yield self.sleep(min(pause_ms, STANDING_MS))
@@ -204,12 +204,13 @@ class ConsumerMember(Member):
         request = ConsumerGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.member_id, member_epoch=self.generation, instance_id=self.instance_id
         )
-        is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned  # unsure: a heartbeat has failed
+        is_full = self.is_unsure or self.generation == JOIN_EPOCH  # send all fields after a failed heartbeat, and when joining
+        owned = self.belief.owned
         if is_full:
             request.rebalance_timeout_ms, request.server_assignor = TIMEOUTS.rebalance_ms, self._assignor
         if is_full or self._sent_subscription != self.subscription:
             request.subscribed_topic_names = list(self.subscription.names)
-            # Send it even when joining, or the coordinator keeps the regular expression that this member or instance id had.
+            # Send the regular expression even if it is empty, or the coordinator keeps this member's or instance id's old one.
             if self._version:
                 request.subscribed_topic_regex = self.subscription.regex
         if is_full or (self._sent_owned != owned and owned == self.assigned):
@@ -226,7 +227,7 @@ class ConsumerMember(Member):
         sent_ms, owned_then, request = self.now_ms, set(self.belief.owned), self._heartbeat()
         response = yield from self._ask("a heartbeat", request, version_max=self._version)
         if response is not None and not response.error_code:
-            self._take_response(response, sent_ms, owned_then)
+            self._apply_response(response, sent_ms, owned_then)
             return response.heartbeat_interval_ms
         if response is None:
             self.is_unsure = True
@@ -237,7 +238,8 @@ class ConsumerMember(Member):
             self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True
         return self.rng.randint(*RETRY_MS)
 
-    def _take_response(self, response: Any, sent_ms: int, owned_then: set[Key]) -> None:
+    def _apply_response(self, response: Any, sent_ms: int, owned_then: set[Key]) -> None:
+        """Adopt the epoch and assignment of a successful heartbeat, and renew the lease. `owned_then` is as of `sent_ms`."""
         if response.member_epoch < max(self.generation, 1):
             raise broken(f"{self.name}: after epoch {self.generation} it is given {response.member_epoch}")
         if response.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
@@ -280,13 +282,13 @@ class ConsumerMember(Member):
             finally:
                 self.occurred["partitions revoked"] += 1
                 self.belief.owned &= self.assigned
-        kept = {place: self.positions[place] for place in self._readable_partitions() if place in self.positions}
-        self.positions = kept
-        if new := [place for place in self._readable_partitions() if place not in kept]:
+        kept_positions = {key: self.positions[key] for key in self._readable_partitions() if key in self.positions}
+        self.positions = kept_positions
+        if new_keys := [key for key in self._readable_partitions() if key not in kept_positions]:
             try:
-                yield from self._find_positions(new)
+                yield from self._find_positions(new_keys)
             finally:
-                self.positions |= kept
+                self.positions |= kept_positions  # `_find_positions` has cleared them
 
     def _readable_partitions(self) -> list[tuple[str, int]]:
         """Return the topic name and index of each owned partition that it reads."""

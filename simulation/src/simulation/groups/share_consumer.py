@@ -71,7 +71,7 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
         if response is None:
             self.is_unsure = True
         elif not response.error_code:
-            if response.member_epoch < max(self.epoch, 1):
+            if response.member_epoch < max(self.epoch, 1):  # a member's epoch is positive, and never decreases
                 raise broken(f"{self.name}: after epoch {self.epoch} it is given {response.member_epoch}")
             self.epoch, self.lease_ms, self.is_unsure = response.member_epoch, sent_ms + SESSION_MS, False
             if response.assignment is not None:
@@ -110,7 +110,7 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
                 indexes.append(index)
         return indexes
 
-    def _work(self, session: ShareSession) -> Script:
+    def _work(self, session: ShareSession) -> Script:  # processes and acknowledges the fetched records, in one of the HABITS
         behaviour = self.rng.choice(HABITS) if self.is_unreliable else "works"
         yield self.sleep(*WORK_MS)
         yield from self._keep(session)
@@ -122,6 +122,7 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
             yield from session.renew()
         if behaviour in ("renews", "dawdles"):
             yield self.sleep(LOCK_MS // 2, LOCK_MS * 5 // 4)
+        # Unless the member simply works, about a third of the records get no verdict yet.
         self._choose_verdicts(session, [hold for hold in session.held.values() if behaviour == "works" or self.rng.randrange(3)])
         if behaviour == "forgets":
             session.forget_the_rest()
@@ -130,7 +131,7 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
             yield from session.close()
         elif self.rng.randrange(2):
             yield from session.acknowledge()
-        # The next fetch carries these verdicts. If it returns no records, this method does not run again.
+        # Decide on the remaining records now, for the next fetch to carry: this method runs again only if new records arrive.
         if behaviour != "puts off" or self.rng.randrange(2):
             self._choose_verdicts(session, list(session.held.values()))
 

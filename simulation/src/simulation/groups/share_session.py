@@ -39,7 +39,7 @@ from simulation.oracle import broken  # builds the InvariantBroken error that fa
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 
 GROUP, JOBS = "workers", "jobs"  # the names of the group and of its topic
-WAIT_MS = 500
+WAIT_MS = 500  # a fetch's `max_wait_ms`
 RECORDS_MAX = (1, 3, 500)  # each fetch draws one of these limits, and one of BYTES_MAX
 BYTES_MAX = (100, 1 << 20, 1 << 20)
 # These errors mean that an acknowledgement names a record that the member does not hold.
@@ -64,7 +64,7 @@ class ShareContext:
     hosts: Sequence[str] = ()
 
     def is_replaced(self, hold: Hold) -> bool:
-        """Return whether any broker knows of a later leader than the one that delivered, whose writes may then be refused."""
+        """Return whether any broker knows of a later leader than the one that delivered the record."""
         return hold.epoch is not None and any((self.epoch_at(host, hold.index) or 0) > hold.epoch for host in self.hosts)
 
 
@@ -98,33 +98,33 @@ class ShareSession:
         context.deliveries.unanswered.append(fetch)
         response = yield from self._exchange(request)
         if response is None:
-            # A broker that was down before and after the request has delivered nothing.
+            # The fetch stays `unanswered`, as it may have acquired records, unless the broker was down before and after it.
             if all(epoch is None for epoch in epochs.values()) and context.epoch_at(self._host, indexes[0]) is None:
                 context.deliveries.unanswered.remove(fetch)
             return False
-        parts = [data for topic in response.responses for data in topic.partitions]
-        taken = sum(self._record_deliveries(data, fetch, epochs.get(data.partition_index)) for data in parts)
+        partitions = [data for topic in response.responses for data in topic.partitions]
+        acquired_count = sum(self._record_deliveries(data, fetch, epochs.get(data.partition_index)) for data in partitions)
         context.deliveries.unanswered.remove(fetch)
-        if taken and response.acquisition_lock_timeout_ms != LOCK_MS:
+        if acquired_count and response.acquisition_lock_timeout_ms != LOCK_MS:
             raise broken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
-        if self._mode is ShareAcquireMode.RECORD_LIMIT and taken > records_max:
-            raise broken(f"{member.name} has asked for at most {records_max} records, and has got {taken}")
-        if not taken and any(data.error_code for data in parts):
+        if self._mode is ShareAcquireMode.RECORD_LIMIT and acquired_count > records_max:
+            raise broken(f"{member.name} has asked for at most {records_max} records, and has got {acquired_count}")
+        if not acquired_count and any(data.error_code for data in partitions):
             yield member.sleep(*RETRY_MS)
-        return taken > 0
+        return acquired_count > 0
 
     def _fetch_request(self, wanted: set[int]) -> ShareFetchRequest:
         """Build a ShareFetch request. A partition stays in the session while it has something to acknowledge."""
         batches, topic_id = self._batches(), self._context.topic_id
         wanted |= batches.keys()
-        named = [
+        partitions = [
             FetchPartition(partition_index=index, acknowledgement_batches=batches.get(index, []))
             for index in sorted((wanted - self._indexes) | batches.keys())
         ]
         forgotten, self._indexes = sorted(self._indexes - wanted), wanted
         return ShareFetchRequest(
             max_bytes=0,
-            topics=[FetchTopic(topic_id=topic_id, partitions=named)] if named else [],
+            topics=[FetchTopic(topic_id=topic_id, partitions=partitions)] if partitions else [],
             forgotten_topics_data=[ForgottenTopic(topic_id=topic_id, partitions=forgotten)] if forgotten else [],
         )
 
@@ -138,7 +138,7 @@ class ShareSession:
             check_crc(batch, header)
             if not header.is_control:
                 records |= {record.offset: record for record in iter_records(batch, header)}
-        epoch = epoch if context.epoch_at(self._host, index) in (epoch, None) else None  # None: it changed during the fetch
+        epoch = epoch if context.epoch_at(self._host, index) in (epoch, None) else None  # None if the leader epoch has changed
         start_ms = member.wall_ms - member.now_ms  # the wall time at which the simulation began
         for run in data.acquired_records:
             member.note(f"{JOBS}-{index}: holds {run.first_offset} to {run.last_offset}, delivery {run.delivery_count}")
@@ -169,7 +169,7 @@ class ShareSession:
         self._member.routes.doubt(self._context.topic_id, index)  # marks the cached leader as stale
 
     def acknowledge(self, *, is_renewal: bool = False) -> Script:
-        if not self.is_open or not (self.verdicts or self._epoch == FINAL_EPOCH):
+        if not self.is_open or not (self.verdicts or self._epoch == FINAL_EPOCH):  # FINAL_EPOCH closes the session
             return
         partitions = [
             AcknowledgePartition(partition_index=index, acknowledgement_batches=batches)
@@ -207,15 +207,15 @@ class ShareSession:
         self.is_open, self.held, self.verdicts = False, {}, {}
 
     def _batches(self) -> dict[int, list[AcknowledgementBatch]]:
-        """Group the verdicts into a batch for each run of offsets, by partition. Equal types are collapsed into one."""
+        """Group the verdicts by partition into batches of consecutive offsets. A batch with only one type lists it once."""
         batches: dict[int, list[AcknowledgementBatch]] = {}
         for hold, verdict in sorted(self.verdicts.items(), key=lambda pair: (pair[0].index, pair[0].offset)):
-            found = batches.setdefault(hold.index, [])
-            if not found or found[-1].last_offset != hold.offset - 1:
-                found.append(AcknowledgementBatch(first_offset=hold.offset, acknowledge_types=[]))
-            found[-1].last_offset = hold.offset
-            found[-1].acknowledge_types.append(int(verdict))
-        for batch in (batch for found in batches.values() for batch in found if len(set(batch.acknowledge_types)) == 1):
+            runs = batches.setdefault(hold.index, [])
+            if not runs or runs[-1].last_offset != hold.offset - 1:
+                runs.append(AcknowledgementBatch(first_offset=hold.offset, acknowledge_types=[]))
+            runs[-1].last_offset = hold.offset
+            runs[-1].acknowledge_types.append(int(verdict))
+        for batch in (batch for runs in batches.values() for batch in runs if len(set(batch.acknowledge_types)) == 1):
             del batch.acknowledge_types[1:]
         return batches
 
@@ -223,7 +223,9 @@ class ShareSession:
         """Send a request and record its acknowledgements. Returns the response, or None if the session has ended."""
         member, deliveries = self._member, self._context.deliveries
         request.group_id, request.member_id, request.share_session_epoch = GROUP, self._member_id, self._epoch
-        held, verdicts, self.verdicts, sent_ms = list(self.held.values()), self.verdicts, {}, member.now_ms
+        held = list(self.held.values())
+        verdicts, self.verdicts = self.verdicts, {}
+        sent_ms = member.now_ms
         for hold, verdict in verdicts.items():
             deliveries.sent(hold, verdict)
             if verdict is not AcknowledgeType.RENEW:
@@ -235,7 +237,7 @@ class ShareSession:
             self._fail(None if isinstance(response, Exception) else error_of(response.error_code))
             return None
         self._epoch += 1
-        # Only deliveries whose leader epoch is unchanged can be checked. The response proves that their session was alive.
+        # The response proves that the session still held its records at `sent_ms`, except those whose leader epoch has changed.
         in_epoch = [hold for hold in held if self._context.epoch_at(self._host, hold.index) in (hold.epoch, None)]
         for hold in in_epoch:
             deliveries.goes_on(hold, sent_ms)
@@ -258,7 +260,7 @@ class ShareSession:
             )
         return response
 
-    def _fail(self, code: ErrorCode | None) -> None:
+    def _fail(self, code: ErrorCode | None) -> None:  # ends the session after an error, or with None after no response
         if code is not None:
             self._context.occurred[code.name] += 1
         if code is not None and code is not ErrorCode.SHARE_SESSION_NOT_FOUND and code not in RETRIABLE:
@@ -271,7 +273,7 @@ class ShareSession:
         self, index: int, code: ErrorCode, verdicts: Mapping[Hold, AcknowledgeType], in_epoch: Sequence[Hold], sent_ms: int
     ) -> None:
         deliveries, now_ms = self._context.deliveries, self._member.now_ms
-        is_sure = all(hold in in_epoch and not self._context.is_replaced(hold) for hold in verdicts)
+        has_same_leader = all(hold in in_epoch and not self._context.is_replaced(hold) for hold in verdicts)
         if code is ErrorCode.NONE:
             for hold, verdict in verdicts.items():
                 if hold in in_epoch:
@@ -279,6 +281,7 @@ class ShareSession:
         elif code in NOT_HELD:
             self._member.note(f"the acknowledgements of {JOBS}-{index} are refused")
             self._context.occurred["acknowledgement refused"] += 1
-            deliveries.refused(verdicts, now_ms if is_sure else math.inf)  # at infinity all locks have expired: no error
+            # A refusal after a leader change is no error. Passing infinity as the time makes all locks count as expired.
+            deliveries.refused(verdicts, now_ms if has_same_leader else math.inf)
         else:
             self._handle_error("an acknowledgement", index, code)

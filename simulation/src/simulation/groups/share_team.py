@@ -42,16 +42,14 @@ from simulation.world import DATA, Host
 READ_COMMITTED, ABORTS = 1 / 2, 0.4
 OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)  # how long a transaction stays open, and the pause before the next
 CHECK_EVERY_MS = 1000
-# A run continues after the faults until this many ACCEPT acknowledgements are confirmed.
-CONFIRMED_MIN = 15
+CONFIRMED_MIN = 15  # a run continues after the faults until this number of ACCEPT acknowledgements is confirmed
 
 
 class ShareTeam(Team[ShareConsumer]):
     """Runs and checks one share group. Transactions are written if it is `read_committed`, and in some other runs."""
 
-    # Fewer partitions than members, so that some are shared.
-    group, topic, partitions, partitions_max = GROUP, JOBS, 1, 2
-    pace = Pace(records_max=5, pause_ms_max=1000, long_every=10**9, filler_max=0)
+    group, topic, partitions, partitions_max = GROUP, JOBS, 1, 2  # fewer partitions than members, so that some are shared
+    pace = Pace(records_max=5, pause_ms_max=1000, long_every=10**9, filler_max=0)  # the producer's load: few, small records
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin, hosts)
@@ -74,7 +72,7 @@ class ShareTeam(Team[ShareConsumer]):
         _, code = yield from self.admin.retried("the group's settings", lambda: request, lambda r: r.responses[0].error_code)
         if code is not ErrorCode.NONE:
             raise broken(f"the settings of group {GROUP} ended in {code.name}")
-        # A leader that does not know the settings yet would start the group at the end of its log.
+        # Wait until all brokers have the same metadata: a leader without the settings would start the group at its log's end.
         while len({host.broker.metadata.image.offset for host in self.hosts if host.broker is not None}) > 1:
             yield self.sleep(STARTED_MS)
         self._context = ShareContext(
@@ -101,26 +99,33 @@ class ShareTeam(Team[ShareConsumer]):
         return topic.partitions[index].leader_epoch if topic is not None and index in topic.partitions else None
 
     def _check_record(self, member: str, index: int, record: Record) -> None:
+        """Check a delivered record. With `read_committed`, its delivery is evidence that its transaction was committed."""
         value = record.value or b""
         self.oracle.claim((self.topic_id, index), record.offset, value)  # checks that this offset never had another value
         if self.is_read_committed and NAME.match(value):  # NAME matches the values that a transaction wrote
             self.history.ended(self.history.named_in(value), committed=True, witness=f"{member}, which gets it")
 
     def _write_transactions(self) -> Script:
-        late, producer = LateRequests(self.simulation, self.history, self.brokers), None
+        late_requests = LateRequests(self.simulation, self.history, self.brokers)
+        producer = None
         while self.writes_transactions:
             try:
                 if producer is None:
                     producer = TransactionalProducer(
-                        self, self.history, late, transactional_id="writer", protocol=VERSION_2, topic_ids={JOBS: self.topic_id}
+                        self,
+                        self.history,
+                        late_requests,
+                        transactional_id="writer",
+                        protocol=VERSION_2,
+                        topic_ids={JOBS: self.topic_id},
                     )
                     yield from producer.init()
                 transaction = self.history.begin({})
-                place = (JOBS, self.rng.randrange(self.partitions))
+                place = (JOBS, self.rng.randrange(self.partitions))  # here a topic and partition, not a member's slot
                 yield from producer.send([[transaction.add(place, b"", str(number)) for number in range(self.rng.randint(1, 3))]])
                 yield self.sleep(*OPEN_MS)
                 yield from producer.end(transaction, commit=self.rng.random() >= ABORTS)
-            except Refused:
+            except Refused:  # the broker rejected the producer, so the next round starts a new one
                 producer = None
             yield self.sleep(*BETWEEN_MS)
         self._is_writing = False
@@ -148,14 +153,14 @@ class ShareTeam(Team[ShareConsumer]):
         response = (yield self.asked(request, host=host)) if host is not None else None
         if response is None or isinstance(response, Exception):
             return
-        found = [partition for topic in response.groups[0].topics for partition in topic.partitions]
-        for partition in found:
+        partitions = [partition for topic in response.groups[0].topics for partition in topic.partitions]
+        for partition in partitions:
             if not partition.error_code:
                 self._starts.setdefault(partition.partition_index, []).append(
                     (partition.start_offset, self.simulation.clock.now_ms)
                 )
                 self._lags[partition.partition_index] = partition.lag
-        for code in (error_of(part.error_code) for part in (response.groups[0], *found) if part.error_code):
+        for code in (error_of(part.error_code) for part in (response.groups[0], *partitions) if part.error_code):
             self.occurred[f"offsets: {code.name}"] += 1
             if code not in RETRIABLE | {ErrorCode.GROUP_ID_NOT_FOUND}:
                 raise broken(f"describing the offsets of group {GROUP} ended in {code.name}")
@@ -169,10 +174,10 @@ class ShareTeam(Team[ShareConsumer]):
         return self.occurred["ACCEPT confirmed"] >= CONFIRMED_MIN
 
     def _settle(self) -> Script:
-        """Wait until the group has passed all records. `source` goes on, as a lock's expiry is stored only with the next ack."""
+        """Wait until the group has passed all records and has no lag."""
         self.writes_transactions = False
         for member in self.everybody:
-            member.keeps, member.verdict = False, None
+            member.keeps, member.verdict = False, None  # stop withholding acknowledgements, and forcing their type
         yield from self.wait_for(lambda: "a transaction has not ended" if self._is_writing else None)
         ends = {index: self.end_of(index) for index in range(self.partitions)}
         yield from self._poll_until(
@@ -182,16 +187,16 @@ class ShareTeam(Team[ShareConsumer]):
                 if self.passed_ms(i, end - 1) == math.inf
             ]
         )
-        self.source.stopping = True
+        self.source.stopping = True  # only now: a broker stores a lock's expiry only with the ack of a further record
         yield from self.wait_for(lambda: "the source has batches without an answer" if self.source.unanswered else None)
         self._lags = {}
         yield from self._poll_until(
             lambda: [f"the lag of {JOBS}-{i} is {self._lags.get(i)}" for i in ends if self._lags.get(i) != 0]
         )
 
-    def _poll_until(self, missing: Callable[[], list[str]]) -> Script:
-        while found := missing():
-            self.doing = found[0]
+    def _poll_until(self, list_problems: Callable[[], list[str]]) -> Script:
+        while problems := list_problems():
+            self.doing = problems[0]
             yield self.sleep(*RETRY_MS)
             yield from self._check()
 
@@ -199,7 +204,7 @@ class ShareTeam(Team[ShareConsumer]):
         """Check that the group skipped no record. Call it when all replicas are in sync. Raises InvariantBroken."""
         partitions: dict[Key, Contents] = {}
         for host in self.hosts:
-            check_disk(host, self.history, (JOBS,))
+            check_disk(host, self.history, (JOBS,))  # compares the transactions in its log with `history`
             partitions = read_partitions(host.storage.files(), DATA) | partitions
         start_ms = self.wall_ms - self.simulation.clock.now_ms  # the wall time at which the simulation began
         for (topic_id, index), contents in partitions.items():

@@ -24,8 +24,7 @@ class Assignments:
         self._view = audit.view
         self._occurred = audit.occurred  # counts notable events for the run's statistics
         self.racks = {node_id: host.settings["broker.rack"] for node_id, host in audit.hosts.items() if host.config.is_broker}
-        # By partition: the ISR of each partition epoch.
-        self.isrs: dict[Key, list[tuple[int, ...]]] = {}
+        self.isrs: dict[Key, list[tuple[int, ...]]] = {}  # by partition: the ISR of each partition epoch
         self._durability = Durability(audit)
         self._note = audit.simulation.note
         audit.view.on_partition = self._check
@@ -38,8 +37,8 @@ class Assignments:
             f"+{list(after.adding)} -{list(after.removing)}, ISR {list(after.isr)}, ELR {list(after.elr)}",
         )
         self.isrs.setdefault(key, []).append(after.isr)
-        if outside := {after.leader, *after.isr, *after.elr, *after.adding, *after.removing} - {NOBODY, *after.replicas}:
-            raise broken(f"{where}: broker {min(outside)} has a part in it, and is none of the replicas {list(after.replicas)}")
+        if strangers := {after.leader, *after.isr, *after.elr, *after.adding, *after.removing} - {NOBODY, *after.replicas}:
+            raise broken(f"{where}: broker {min(strangers)} has a part in it, and is none of the replicas {list(after.replicas)}")
         if before is None:
             self._check_placement(where, after)
         elif dropped := set(before.replicas) - set(after.replicas):
@@ -53,24 +52,26 @@ class Assignments:
         brokers = self._view.brokers
         if cordoned := [node_id for node_id in partition.replicas if brokers[node_id].cordoned]:
             raise broken(f"{where} was placed on broker {cordoned[0]}, which is cordoned")
-        usable = {
+        usable_racks = {
             self.racks[node_id] for node_id, broker in brokers.items() if not (broker.fenced or broker.leaving or broker.cordoned)
         }
-        used = {self.racks[node_id] for node_id in partition.replicas}
-        if len(used) < min(len(usable), len(partition.replicas)):
-            raise broken(f"{where} was placed on {list(partition.replicas)}, in {len(used)} of {len(usable)} racks")
+        used_racks = {self.racks[node_id] for node_id in partition.replicas}
+        if len(used_racks) < min(len(usable_racks), len(partition.replicas)):
+            raise broken(f"{where} was placed on {list(partition.replicas)}, in {len(used_racks)} of {len(usable_racks)} racks")
 
     def _check_drop(self, where: str, before: PartitionView, after: PartitionView, dropped: set[int]) -> None:
+        """Check a change that removes replicas, which either cancels or completes a move."""
         if after.leader_epoch == before.leader_epoch:
             raise broken(f"{where}: replica {min(dropped)} was dropped within leader epoch {after.leader_epoch}")
         if before.isr and not after.isr:
             raise broken(f"{where}: all of the ISR {list(before.isr)} was dropped")
-        if dropped <= set(before.adding):
+        if dropped <= set(before.adding):  # only replicas that the move was adding are gone
             self._occurred["move cancelled"] += 1
             return
-        original = set(before.replicas) - set(before.adding)
-        needed = set(after.replicas) - (set() if len(after.replicas) < len(original) else original)
-        if lagging := needed - set(after.isr):
+        old_replicas = set(before.replicas) - set(before.adding)
+        lowers_factor = len(after.replicas) < len(old_replicas)  # the replication factor
+        must_be_in_sync = set(after.replicas) if lowers_factor else set(after.replicas) - old_replicas
+        if lagging := must_be_in_sync - set(after.isr):
             raise broken(f"{where}: the move to {list(after.replicas)} completed without broker {min(lagging)} in the ISR")
         self._occurred["move completed"] += 1
         self._occurred[f"{after.topic} moved"] += after.topic in (*INTERNAL, COMPACTED, LATEST)

@@ -22,10 +22,8 @@ class GrowingBudget(Budget):
     def __init__(self, view: MetadataView, hosts: Mapping[int, Host], voters: Voters) -> None:
         super().__init__(view, hosts)
         self._voters = voters
-        # The fewest replicas that a move may leave. If this is 1, no broker may lose any data.
-        self.replicas_min = 2
-        # The voters whose removal was requested with an unknown outcome.
-        self.leaving: list[int] = []
+        self.replicas_min = 2  # the fewest replicas that a reassignment may leave; with 1, no broker may lose any data
+        self.leaving: list[int] = []  # the voters whose removal was requested with an unknown outcome
         # Controllers whose disk was replaced, and that have not been added as voters with the new disk.
         self._lost: set[int] = set()
 
@@ -37,6 +35,7 @@ class GrowingBudget(Budget):
         return self._keeps_majority(self._lost, [*self.leaving, node_id])
 
     def _keeps_majority(self, lost: set[int], leaving: list[int]) -> bool:
+        # A static quorum has no voters in the committed metadata: there, every controller is a voter.
         voters = set(self._voters.committed) or {node_id for node_id, host in self._hosts.items() if host.config.is_controller}
         return len(voters - lost - set(leaving)) > len(lost)  # the intact voters outnumber the lost ones
 
@@ -52,9 +51,10 @@ class GrowingBudget(Budget):
     def _has_other_copies(self, host: Host) -> bool:
         if not host.config.is_broker:
             return True
-        return self.replicas_min > 1 and self.torn.keys() <= {host.config.node_id} and super()._has_other_copies(host)
+        is_no_other_torn = self.torn.keys() <= {host.config.node_id}
+        return self.replicas_min > 1 and is_no_other_torn and super()._has_other_copies(host)
 
     def _is_safe(self, partition: PartitionView, dying: int) -> bool:
         """Return whether a complete copy survives node `dying`, on a replica that stays whether a move ends or is cancelled."""
-        staying = {*partition.isr, *partition.elr} - {*partition.adding, *partition.removing}
+        staying = {*partition.isr, *partition.elr} - {*partition.adding, *partition.removing}  # ELR: eligible leader replicas
         return super()._is_safe(replace(partition, isr=tuple(staying), elr=()), dying)

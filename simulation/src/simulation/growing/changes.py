@@ -23,10 +23,10 @@ from simulation.script import RETRY_MS, Script  # a Script is a generator; `yiel
 from simulation.world import Host
 
 MOVES_PAUSE_MS, VOTERS_PAUSE_MS = (20, 500), (50, 1200)
-# The probability that a node crashes during a change, and within how many of its disk operations.
-CRASHES, OPERATIONS_MAX = 0.1, 30
+CRASHES = 0.1  # the probability that a node crashes during a change
+OPERATIONS_MAX = 30  # the crash comes within this number of disk operations
 RESTART_MS = (20, 700)
-# Throttles in bytes per second. All exceed the write load, which counts against a throttle and would leave nothing for a move.
+# Throttles in bytes per second. Ordinary replication counts against a throttle, so each exceeds the write load, or moves stall.
 RATES = (60_000, 100_000, 1_000_000)
 
 
@@ -58,7 +58,7 @@ class ReplicaChanges(_Changes):
         self._operator.spawn(self._run())
 
     def _run(self) -> Script:
-        changes = (
+        changes = (  # a repeated entry is drawn more often
             *[self._move] * 4,
             *[self._cancel_or_redirect] * 3,
             self._move_and_return,
@@ -81,7 +81,7 @@ class ReplicaChanges(_Changes):
 
     def _request(self, key: Key, target: Sequence[int] | None) -> Script:  # a `target` of None cancels the move
         if (partition := self._audit.view.partitions.get(key)) is not None and not self._plan.over:
-            self._maybe_crash([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])
+            self._maybe_crash([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])  # added or removed
             yield from self._operator.move(partition.topic, key[1], target)
 
     def _move(self, key: Key) -> Script:
@@ -101,14 +101,14 @@ class ReplicaChanges(_Changes):
         yield self._operator.sleep(0, 200)
         yield from self._request(key, replicas)
 
-    def _empty_a_broker(self, key: Key) -> Script:
-        leaving = self._audit.view.partitions[key].replicas[0]
-        for other, partition in list(self._audit.view.partitions.items()):
-            if leaving in partition.replicas:
-                candidates = [node_id for node_id in dict.fromkeys((*partition.replicas, *self._brokers)) if node_id != leaving]
-                yield from self._request(other, candidates[: len(partition.replicas)])
+    def _empty_a_broker(self, key: Key) -> Script:  # moves all replicas off the partition's first broker, and keeps the others
+        broker = self._audit.view.partitions[key].replicas[0]
+        for other_key, partition in list(self._audit.view.partitions.items()):
+            if broker in partition.replicas:
+                candidates = [node_id for node_id in dict.fromkeys((*partition.replicas, *self._brokers)) if node_id != broker]
+                yield from self._request(other_key, candidates[: len(partition.replicas)])
 
-    def _configure(self, key: Key) -> Script:
+    def _configure(self, key: Key) -> Script:  # sets a cordon or a throttle; `key` is unused, but every change takes one
         # Always the same broker is cordoned, so that three are left for new topics.
         if len(self._brokers) > 3 and self._rng.randrange(3) == 0:
             return self._operator.cordon(self._audit.hosts[self._brokers[-1]], cordoned=self._rng.randrange(3) > 0)
@@ -122,20 +122,20 @@ class VoterChanges(_Changes):
     def start(self, voters: Voters, quorum: Quorum) -> None:
         self._voters = voters
         self._quorum = quorum
-        # The directory ids that this operator has removed. With auto-join, it adds only these; other disks join by themselves.
+        # The directory ids (a voter's disk) that were removed. With auto-join only these are added; others join by themselves.
         self._removed: set[UUID] = set()
         self._operator.spawn(self._run())
 
     def _run(self) -> Script:
         controllers = [host for host in self._audit.hosts.values() if host.config.is_controller]
         while True:
-            yield self._operator.sleep(*RETRY_MS if self._plan.over else VOTERS_PAUSE_MS)
-            outside = [host for host in controllers if not self._voters.has(host)]
+            yield self._operator.sleep(*(RETRY_MS if self._plan.over else VOTERS_PAUSE_MS))
+            non_voters = [host for host in controllers if not self._voters.has(host)]
             if not self._voters.committed:  # the quorum is still static
                 self._maybe_crash(())
                 yield from self._operator.upgrade_quorum()
-            elif outside and (self._plan.over or self._rng.randrange(3)):
-                yield from self._add(self._rng.choice(outside))
+            elif non_voters and (self._plan.over or self._rng.randrange(3)):
+                yield from self._add(self._rng.choice(non_voters))
             elif not self._plan.over:
                 node_id = self._rng.choice([self._audit.controller, *self._voters.committed])
                 if node_id in self._voters.committed and self._budget.allows_removal(node_id):
@@ -144,7 +144,7 @@ class VoterChanges(_Changes):
     def _add(self, host: Host) -> Script:
         node_id, directory = host.config.node_id, directory_id(host)
         if directory == ZERO_UUID or (self._quorum is Quorum.AUTO_JOIN and directory not in self._removed):
-            return
+            return  # the disk has no id yet, or the node will join by itself
         if node_id in self._voters.committed:  # still a voter with its previous disk
             yield from self._remove(node_id)
         self._maybe_crash([node_id])
@@ -154,7 +154,7 @@ class VoterChanges(_Changes):
         directory = self._voters.committed[node_id]
         self._maybe_crash(self._voters.committed)
         self._removed.add(directory)
-        self._budget.leaving.append(node_id)
+        self._budget.leaving.append(node_id)  # until the removal is confirmed, it may take effect at any time
         if (yield from self._operator.remove_voter(node_id, directory)) is ErrorCode.NONE:
             self._audit.scan()
             self._budget.leaving.remove(node_id)

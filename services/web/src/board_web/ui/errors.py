@@ -39,19 +39,19 @@ CUT = "board.cut"
 
 
 def has_lost_files(request: HttpRequest) -> bool:
-    """Return whether the request had uploads that were not added to its text."""
+    """Return whether the request had uploaded files, which a page that offers the form again cannot keep."""
     return bool(request.FILES or request.META.get(CUT))
 
 
 def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bool = False) -> HttpResponse:
     """Render an error page. If the request carried a text, the page includes it, so that it is not lost."""
-    if "content" in request.POST and sender_of(request) != Sender.ANOTHER_SITE:
+    if "content" in request.POST and sender_of(request) != Sender.ANOTHER_SITE:  # Only after a 5xx can resending help.
         return resend_page(request, title, status=status, alone=alone, is_final=status < HTTPStatus.INTERNAL_SERVER_ERROR)
     return _render(request, "pages/error.html", {"title": title, "text": text}, status, alone=alone)
 
 
 def _render(request: HttpRequest, template: str, context: dict[str, Any], status: int, *, alone: bool) -> HttpResponse:
-    """Render a page. A form that may come from another site is answered as with `alone`, as the menu has a CSRF token."""
+    """Render a page. A form that may come from another site must get no CSRF token, so the menu, which has one, is left out."""
     if alone or sender_of(request) != Sender.THIS_BOARD:
         page = render_to_string(template, context | {"language": get_language()})
     else:
@@ -100,7 +100,7 @@ def staff_only(request: HttpRequest) -> HttpResponse:
 
 
 def not_accepted(request: HttpRequest) -> HttpResponse:
-    """Render the error page for a CSRF failure, if the form is not offered again."""
+    """Render the error page for a CSRF failure, for callers that do not offer the form again with `resend_page`."""
     if sender_of(request) == Sender.ANOTHER_SITE:
         return _page(request, 403, _("This form came from another site."), _("Nothing has been changed."))
     return _page(request, 403, _("This page has expired."), _("Go back, reload the page and try again."))
@@ -151,10 +151,10 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Django's handler404. A URL with a superfluous trailing slash is redirected."""
     if request.path.startswith(API):
         return problems.not_found(request, exception)
-    shorter = request.path.rstrip("/")
-    if shorter != request.path and is_valid_path(shorter):
+    bare_path = request.path.rstrip("/")
+    if bare_path != request.path and is_valid_path(bare_path):
         query = request.META.get("QUERY_STRING", "")
-        return HttpResponseRedirect(f"{shorter}?{query}" if query else shorter)
+        return HttpResponseRedirect(f"{bare_path}?{query}" if query else bare_path)
     return _nothing_here(request)
 
 
@@ -185,7 +185,7 @@ def resend_page(
 ) -> HttpResponse:
     """Render the submitted form so that one click sends it again, with the `login` fields if the user was logged out.
 
-    With `is_final` the text is only shown for copying, because it would be rejected again. A form from another site is too.
+    The text is only shown for copying if it would be rejected again (`is_final`), or if it may come from another site.
     """
     is_final = is_final or sender_of(request) != Sender.THIS_BOARD
     context = {

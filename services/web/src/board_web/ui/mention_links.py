@@ -22,16 +22,17 @@ def with_links(html: SafeString) -> SafeString:
     if "@" not in html and "＠" not in html:
         return html
     pieces = _MARKED.split(html)  # The odd indexes hold the mentions, each with its `@`.
-    meant = mentioned_by(typed[1:] for typed in pieces[1::2][:LOOKUPS_MAX])  # Maps each to a member's name, or None.
-    pieces[1::2] = [_link(typed, name) if (name := meant.get(typed[1:])) else typed for typed in pieces[1::2]]
+    typed_mentions = pieces[1::2]
+    names = mentioned_by(typed[1:] for typed in typed_mentions[:LOOKUPS_MAX])  # By the word after `@`: a member's name, or None.
+    pieces[1::2] = [_link(typed, name) if (name := names.get(typed[1:])) else typed for typed in typed_mentions]
     return mark_safe("".join(pieces))  # noqa: S308 - safe HTML and percent-encoded paths
 
 
 @lru_cache(LOOKUPS_MAX)
 def _link(typed: str, name: str) -> str:
     """Link the part of `typed` that spells `@name`. What follows, such as a Korean particle, stays plain text."""
-    folded = mentions.fold(name)  # The normalized form in which names are compared.
-    end = next((end for end in range(len(typed)) if mentions.fold(typed[1:end]) == folded), len(typed))
+    folded_name = mentions.fold(name)  # The normalized form in which names are compared.
+    end = next((end for end in range(len(typed)) if mentions.fold(typed[1:end]) == folded_name), len(typed))
     return f'<a class="mention" href="{cached_reverse("pages:person", name)}">{typed[:end]}</a>{typed[end:]}'
 
 
@@ -42,5 +43,5 @@ def exceeds_limit(text: str, writer: str) -> bool:
         return False
     words = mentions.words_in(text)
     members = set(mentioned_by(words).values()) - {None, writer}
-    # Only the first WORDS_MAX mentions are examined, so a text with further `@` signs counts as too many as well.
-    return len(members) > mentions.MENTIONS_MAX or signs > len(words) == mentions.WORDS_MAX
+    # `words_in` stops after WORDS_MAX words. Further `@` signs may be mentions too, so such a text also exceeds the limit.
+    return len(members) > mentions.MENTIONS_MAX or (signs > len(words) and len(words) == mentions.WORDS_MAX)

@@ -2,7 +2,7 @@
 
 A visitor's session stores their writes for TTL_SECONDS, and they are merged into the posts and lists shown to that visitor: a new
 post is on top and marked `on_its_way`, an edited one has its new title, a deleted one is left out, a like counts, and staff see
-their decisions. Version numbers decide which copy is newer. The popular list is never adjusted, as events decide its order.
+their moderation. The `complete*` methods merge, by version number. The popular list is not adjusted, as events decide its order.
 """
 
 import json
@@ -82,29 +82,29 @@ class OwnWrites:
     def comment_key(self, comment: list[Any], key: str) -> str:
         """Return the idempotency key with which the same comment was recently sent, or else `key`.
 
-        After "back", the browser shows the submitted text in a new form with a new key.
+        After "back", the browser shows the submitted text in a form with a new key. Reusing the old key prevents a duplicate.
         """
-        text = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(comment)))
-        before = self._session.get(COMMENT, {})
-        if before.get("text") == text and time.time() - before["at"] < SAME_COMMENT_SECONDS:
-            return str(before["key"])
-        self._session[COMMENT] = {"text": text, "key": key, "at": time.time()}
+        digest = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(comment)))
+        last_comment = self._session.get(COMMENT, {})
+        if last_comment.get("text") == digest and time.time() - last_comment["at"] < SAME_COMMENT_SECONDS:
+            return str(last_comment["key"])
+        self._session[COMMENT] = {"text": digest, "key": key, "at": time.time()}
         return key
 
     def comment_edited(self) -> None:
         """Forget the last comment, so that its former text may be posted again."""
         self._session.pop(COMMENT, None)
 
-    def _note(self, article_id: str, **what: Any) -> None:
-        before = self._writes.pop(article_id, {})
-        self._writes[article_id] = before | what | {"at": time.time()}
-        self._session[KEY] = dict(list(self._writes.items())[-WRITES_MAX:])
+    def _note(self, article_id: str, **fields: Any) -> None:
+        earlier_write = self._writes.pop(article_id, {})
+        self._writes[article_id] = earlier_write | fields | {"at": time.time()}
+        self._session[KEY] = dict(list(self._writes.items())[-WRITES_MAX:])  # The `pop` above keeps the newest writes last.
 
     def has_deleted(self, article_id: int) -> bool:
         return bool(self._writes.get(str(article_id), {}).get("is_deleted"))
 
     def version_of(self, article_id: int, name: str = "version") -> int | None:
-        """Return the version that this visitor last wrote of a post, or None."""
+        """Return a post's version after this visitor's last write, or None. `name` may also be "moderation_version"."""
         row = self._writes.get(str(article_id), {}).get("row") or {}
         return row.get(name) or None
 
@@ -128,21 +128,21 @@ class OwnWrites:
                 item["excerpt"] = ""
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
             item = item | cast("Article", {name: row[name] for name in MODERATION})
-        if row and item.get("event", row) is None:  # True only if the key is present and None.
-            # The service that builds the lists has fetched this post directly, and has not yet received its Kafka event.
+        if row and "event" in item and item["event"] is None:
+            # The post was fetched directly from the article service, as its Kafka event has not reached the lists yet.
             item = item | {"on_its_way": True}
         if likes and likes["like_version"] > item["like_version"]:
             item = item | likes
-        if likes and item.get("liked", likes) is None:
+        if likes and "liked" in item and item["liked"] is None:  # The response could not say whether this visitor likes it.
             item = item | {"liked": likes["liked"]}
         return item
 
     def complete_list(self, items: list[Article], board_id: str | None) -> list[Article]:
         """Merge the writes into a list of newest posts. Posts that it lacks come first, marked `on_its_way`."""
-        # A post older than the last row belongs to another page.
-        oldest = min((int(item["id"]) for item in items), default=0)
-        waiting = [row for row in self._missing_from(items) if int(row["id"]) > oldest]
-        return self.complete_items(waiting + items, board_id)
+        # Ids grow with time. A post older than the last row belongs to another page, and is not added.
+        oldest_id = min((int(item["id"]) for item in items), default=0)
+        new_rows = [row for row in self._missing_from(items) if int(row["id"]) > oldest_id]
+        return self.complete_items(new_rows + items, board_id)
 
     def complete_pinned(self, items: list[Article], board_id: str) -> list[Article]:
         """Return the board's pinned posts among these and those that this visitor changed, without duplicates."""
@@ -151,15 +151,15 @@ class OwnWrites:
 
     def _missing_from(self, items: list[Article]) -> list[Article]:
         """Return the posts that this visitor changed and the list lacks, most recently changed first."""
-        known = {item["id"] for item in items}
+        listed_ids = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
-        missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in known)  # If they are still readable.
+        missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in listed_ids)  # Drops ids now off limits.
         return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] in missing]
 
     def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
         """Merge the writes into any list, leaving out posts that this visitor deleted, hid, or moved off its board."""
-        left = [self.complete(item) for item in items if not self.has_deleted(int(item["id"])) and not self._was_removed(item)]
-        return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
+        posts = [self.complete(item) for item in items if not self.has_deleted(int(item["id"])) and not self._was_removed(item)]
+        return [item for item in posts if not item.get("is_hidden") and board_id in (None, item["board_id"])]
 
     def _was_removed(self, item: Article) -> bool:
         """Return whether `removed_all_of` covers this post. It does not cover posts that were written after the removal."""

@@ -37,17 +37,18 @@ def reader_of(request: HttpRequest) -> User | None:
     if not (request.path.startswith(errors.API) or getattr(view, "accepts_tokens", False)):
         return user_of(request)
     try:
-        found = TokenAuthentication().authenticate(Request(request))
+        credentials = TokenAuthentication().authenticate(Request(request))
     except AuthenticationFailed:
-        found = None
-    # Revoking tokens raises the account's `token_generation`. This check catches a revocation that Valkey has not passed on.
-    user = User.objects.filter(id=found[0].id, token_generation__lte=found[0].generation).first() if found else user_of(request)
+        credentials = None
+    caller = credentials[0] if credentials else None  # Without a valid token, the session decides.
+    # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
+    user = User.objects.filter(id=caller.id, token_generation__lte=caller.generation).first() if caller else user_of(request)
     return user if user is not None and user.is_active else None
 
 
 @receiver(user_logged_in)
 def _forget_the_guest(**arguments: Any) -> None:
-    """Reset the cached reader after a log-in, because a form can include credentials and then runs for that member."""
+    """Reset the cached reader after a log-in, because a guest can log in and submit a form in the same request."""
     if (current := reader.current.get()) is not None:
         current.forget()
 
@@ -72,13 +73,13 @@ class ReadingMiddleware:
         rule = rule_of(view)
         if rule is None:
             raise ImproperlyConfigured(f"{request.path} has no reading rule; wrap its view in `declare` in urls.py")
-        if rule == Rule.OPEN:
+        if rule == Rule.OPEN:  # Open to everybody, even on a members-only site.
             return None
         is_api = request.path.startswith(errors.API)
         try:
-            # Load the session now, because the threads that later call other services for the page must not use the database.
+            # Cache the scope now, which reads the session: the threads that later call other services must not use the database.
             reader.scope()
-            # Views with the rules OWN and STAFF check the log-in themselves.
+            # Views of the user's OWN data and for STAFF check the log-in themselves. The others require access to the site.
             if rule in (Rule.OWN, Rule.STAFF) or reader.require_scope().may_enter:
                 return None
         except (problems.Unavailable, OperationalError, InterfaceError) as error:
