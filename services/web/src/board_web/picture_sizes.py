@@ -4,8 +4,7 @@ import math
 
 Size = tuple[int, int]
 
-# The limit on an uploaded file. A photo of 200 megapixels has 30 to 60 MB.
-MEGABYTES_MAX = 100
+MEGABYTES_MAX = 100  # The limit on an uploaded file. A photo of 200 megapixels has 30 to 60 MB.
 BYTES_MAX = MEGABYTES_MAX * 10**6
 # The first limit is for JPEG and HEIC, which cameras write. Other decoders need more memory for each pixel.
 PHOTO_MEGAPIXELS_MAX, MEGAPIXELS_MAX = 250, 80

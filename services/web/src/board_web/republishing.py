@@ -1,7 +1,8 @@
 """Republishes the current state of all accounts and view counts as Kafka events, so that the log matches the database.
 
-`servicekit.upkeep.republishing` drives this. `fact` reduces an event to the value that it gives one part of a row, so that log
-and database can be compared. `restate` gets the log's state of some rows (`Logged`, by id), and yields the events to publish.
+`servicekit.upkeep.republishing` calls two methods of each `Table`. `fact` reduces an event to (row id, part, value), so that the
+Kafka log can be compared with the database. A part is a group of fields with its own events, such as an account's name.
+`restate` gets the log's state of some rows (`Logged`, by id), and yields the events to publish (`Restated`).
 Consumers ignore old versions, so `version_for` raises a row's version above the log's if the log is newer or differs.
 """
 
@@ -39,8 +40,9 @@ class Accounts(Table):
                 yield from map(Restated, account_events.state(user))
             elif in_log.parts:  # Only the log has this account, so publish its deletion.
                 version = max(part.version for part in in_log.parts.values())
-                is_new = in_log.note_deletion(account_events.deleted(user_id, version))
-                yield Restated(account_events.deleted(user_id, version + is_new))  # A new deletion needs a new version.
+                if in_log.note_deletion(account_events.deleted(user_id, version)):  # True if the log lacks the deletion.
+                    version += 1
+                yield Restated(account_events.deleted(user_id, version))
 
 
 class ViewCounts(Table):
@@ -58,11 +60,12 @@ class ViewCounts(Table):
         for views in Views.objects.select_for_update().filter(pk__in=logged).order_by("pk"):
             in_log = logged[views.article_id]
             set_versions(views, view_version=in_log.version_for(counting_events.viewed(views)))
-            # Consumers also need the count at the end of the post's first day. If it is recent, send it first, backdated.
-            own = Count(views.first_day_at, views.first_day_version, views.first_day_count) if views.first_day_at else None
-            if first := in_log.first(article_types.VIEWS, own):
-                yield Restated(counting_events.viewed(Views(views.article_id, first.number, first.version)), first.time)
-            if views.view_version:
+            # Popular posts are ranked by the count at the end of their first day, so that count is sent first, backdated.
+            in_row = Count(views.first_day_at, views.first_day_version, views.first_day_count) if views.first_day_at else None
+            if first_day := in_log.first(article_types.VIEWS, in_row):  # From the log or the row; None if it is too old.
+                first_day_views = Views(views.article_id, first_day.number, first_day.version)
+                yield Restated(counting_events.viewed(first_day_views), first_day.time)
+            if views.view_version:  # Version 0 has no views to publish.
                 yield Restated(counting_events.viewed(views))
 
 

@@ -113,8 +113,7 @@ def _whole(response: Any) -> bytes:
     try:
         return b"".join(response)
     finally:
-        # Closing lets Django release the request's resources, such as its database connection.
-        response.close()
+        response.close()  # Closing lets Django release the request's resources, such as its database connection.
 
 
 async def _refuse_large(scope: Scope, send: Send) -> None:
@@ -173,5 +172,4 @@ def environ_of(scope: Scope, body: bytes) -> Environ:
         key = key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
         separator = "; " if key == "HTTP_COOKIE" else ","
         environ[key] = f"{environ[key]}{separator}{value}" if key in environ else value
-    # A chunked request has no Content-Length of its own.
-    return environ | {"CONTENT_LENGTH": str(len(body))}
+    return environ | {"CONTENT_LENGTH": str(len(body))}  # A chunked request has no Content-Length of its own.

@@ -99,20 +99,20 @@ def is_configured() -> bool:
 
 def is_tested() -> bool:
     """Return whether the server in use has accepted a test message with its current settings. This queries the database."""
-    found = load()
-    return found is not None and _rows().filter(tested=_digest(found)).exists()
+    active_server = load()
+    return active_server is not None and _rows().filter(tested=_digest(active_server)).exists()
 
 
 def load() -> Server | None:
     """Return the server that is in use now, or None if the board sends no mail. Without BOARD_SMTP_URL this costs one query."""
-    global _has_stored  # noqa: PLW0603 - pages read it, and must not ask the database
-    if (given := settings.SMTP) is not None:
-        encryption = TLS if given.get("use_ssl") else STARTTLS if given.get("use_tls") else PLAIN
-        username, password = given.get("username") or "", given.get("password") or ""
-        return Server(given["host"], given["port"], encryption, username, settings.DEFAULT_FROM_EMAIL, password)
-    found = _server_of(_rows().filter(place=_place()).first())
-    _has_stored = found is not None
-    return found
+    global _has_stored  # noqa: PLW0603 - a cache for `is_configured`, which must not query the database
+    if (arguments := settings.SMTP) is not None:
+        encryption = TLS if arguments.get("use_ssl") else STARTTLS if arguments.get("use_tls") else PLAIN
+        username, password = arguments.get("username") or "", arguments.get("password") or ""
+        return Server(arguments["host"], arguments["port"], encryption, username, settings.DEFAULT_FROM_EMAIL, password)
+    stored_server = _server_of(_rows().filter(place=_place()).first())  # A row that another deployment saved is paused.
+    _has_stored = stored_server is not None
+    return stored_server
 
 
 def stored() -> Server | None:
@@ -144,21 +144,23 @@ def _rows() -> "Manager[MailServer]":
 def _server_of(row: "MailServer | None") -> Server | None:
     if row is None:
         return None
-    found = Server(row.host, row.port, row.encryption, row.username, settings.DEFAULT_FROM_EMAIL or row.sender)
+    mail_server = Server(row.host, row.port, row.encryption, row.username, settings.DEFAULT_FROM_EMAIL or row.sender)
     try:
-        return replace(found, password=_cipher(found).decrypt(row.password).decode())
-    except InvalidToken:
-        return found
+        return replace(mail_server, password=_cipher(mail_server).decrypt(row.password).decode())
+    except InvalidToken:  # The secret key or the destination has changed, so the password stays empty.
+        return mail_server
 
 
-def _cipher(of: Server) -> Fernet:
+def _cipher(account: Server) -> Fernet:
     """Derive the password's key from the destination, so that changing the host in the database cannot leak the password."""
-    key = salted_hmac("mail password", repr((of.host, of.port, of.encryption, of.username)), algorithm="sha256")
+    key = salted_hmac(
+        "mail password", repr((account.host, account.port, account.encryption, account.username)), algorithm="sha256"
+    )
     return Fernet(base64.urlsafe_b64encode(key.digest()))
 
 
-def _digest(of: Server) -> str:
-    return salted_hmac("tested mail server", repr(astuple(of)), algorithm="sha256").hexdigest()
+def _digest(account: Server) -> str:
+    return salted_hmac("tested mail server", repr(astuple(account)), algorithm="sha256").hexdigest()
 
 
 def _place() -> str:

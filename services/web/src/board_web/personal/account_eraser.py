@@ -32,10 +32,8 @@ from board_web.pictures.removing import remove_files_of
 
 log = logging.getLogger(__name__)
 POLL_SECONDS = 1.0
-# The pause after a failure, and between the first two rounds.
-PAUSE = timedelta(seconds=5)
-# If the first round has not succeeded after this time, the operator is warned.
-WARN_AFTER = timedelta(minutes=10)
+PAUSE = timedelta(seconds=5)  # The pause after a failure, and between the first two rounds.
+WARN_AFTER = timedelta(minutes=10)  # If the first round has not succeeded after this time, the operator is warned.
 
 
 class AccountEraser(LeaderPeriodic):
@@ -49,14 +47,17 @@ class AccountEraser(LeaderPeriodic):
         self._failing: dict[int, str | None] = {}
 
     def run_once(self, stop: threading.Event) -> None:
+        # This runs every second and rarely has work, so a cheap raw query comes first.
         if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):  # noqa: S608 - a model's table
             self.erase_due(stop)
 
     def erase_due(self, stop: threading.Event) -> None:
         """Run one round for each deleted account that is due."""
-        # These times cannot occur unless the clock was set back, which must not postpone the erasure.
-        is_too_late = Q(left_at__gt=now()) | Q(is_done=False, due_at__gt=now() + PAUSE)
-        for departure in Departure.objects.filter(Q(due_at__lte=now()) | is_too_late, due_at__isnull=False).order_by("due_at"):
+        # A deletion in the future, or a retry more than PAUSE ahead, means that the clock was set back. Treat such a row as due.
+        is_clock_set_back = Q(left_at__gt=now()) | Q(is_done=False, due_at__gt=now() + PAUSE)
+        for departure in Departure.objects.filter(Q(due_at__lte=now()) | is_clock_set_back, due_at__isnull=False).order_by(
+            "due_at"
+        ):
             departure.left_at = min(departure.left_at, now())
             age = now() - departure.left_at
             try:
@@ -70,7 +71,8 @@ class AccountEraser(LeaderPeriodic):
                 departure.due_at = now() + PAUSE
             else:
                 self._failing.pop(departure.user_id, None)
-                departure.is_done = True  # At least one round has succeeded. `due_at` is None once no more are needed.
+                departure.is_done = True  # At least one round has succeeded.
+                # Waiting for `age` doubles the interval. Once every token has expired, None ends the rounds.
                 departure.due_at = now() + max(age, PAUSE) if age <= revoking.LIFETIME_MAX else None
             departure.save()
 
@@ -86,18 +88,18 @@ def _round(departure: Departure) -> Iterator[None]:
     export_files.remove_strays()  # Deletes the user's data export, whose row is gone.
     # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
-    # Comments go first, so that any comments left on the user's posts are those of other members.
+    # Comments go first, so any left are other members'. A post with such comments stays, and loses only its title and text.
     for step in writings.remove_in_batches(("comments", "likes"), user.id, by=user):
         for error in step.errors.values():
             raise error
         if step.has_more:
             yield
     for page in writings.articles(user):
-        commented = _commented(user, page) if page else set()
+        commented_ids = _commented(user, page) if page else set()
         for article in page:
-            _remove_article(user, article["id"], keeps_comments=article["id"] in commented)
+            _remove_article(user, article["id"], keeps_comments=article["id"] in commented_ids)
             yield
-    if not departure.is_done:
+    if not departure.is_done:  # Only until one round has succeeded.
         _delete_sessions(user)
 
 
@@ -105,12 +107,12 @@ def _commented(user: User, articles: list[Article]) -> set[str]:
     """Return the ids of the posts that have comments. Hidden ones count, because staff may restore them."""
 
     def items(path: str, **query: str | int) -> list[Json]:
-        # Without the service key, the count is `withheld` for a post that its author may no longer read, even if it is zero.
+        # The service key marks an internal call. Without it, a post that its author may no longer read has its count `withheld`.
         response = ask("GET", f"{settings.COMMENT_URL}/v1/{path}", user=user, query=query, headers=service_key.headers())
         return list(response.body["items"])
 
     def has_comments(thread: Json) -> bool:
-        if thread["comment_count"] or thread.get("withheld"):
+        if thread["comment_count"] or thread.get("withheld"):  # If the count is unknown, assume that there are comments.
             return True
         # The count leaves out hidden comments, so list them if the thread has ever changed (its version is not 0).
         return bool(thread["comment_version"] and items("comments", article_id=thread["article_id"], page_size=1))
@@ -124,7 +126,7 @@ def _remove_article(user: User, article_id: str, *, keeps_comments: bool) -> Non
     try:
         ask("DELETE", f"{url}/text" if keeps_comments else url, user=user)  # /text deletes only the title and the text.
     except Refused as refusal:
-        if refusal.status != HTTPStatus.NOT_FOUND:  # Staff have deleted it meanwhile.
+        if refusal.status != HTTPStatus.NOT_FOUND:  # A 404 is fine: staff have deleted the post meanwhile.
             raise
 
 

@@ -34,6 +34,7 @@ from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit
 from board_web.visits.recording import visits
 
+# The exported fields of each kind of item.
 POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count", "hidden_reason")
 COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "hidden_reason")
 LIKE = ("article_id", "created_at")
@@ -57,7 +58,7 @@ def download(user: User) -> FileResponse:
 
 
 def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
-    """Write the JSON without the uploads and its closing brace, and rewind the file. Raises Unavailable or TooLarge."""
+    """Write the JSON and rewind the file; `response_with` adds the uploads and the last brace. Raises Unavailable or TooLarge."""
     try:
         for piece in _pieces(user):
             file.write(piece)
@@ -75,11 +76,12 @@ def response_with(user: User, file: IO[bytes]) -> FileResponse:
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
     response.block_size = PIECE_BYTES
     response.streaming_content = _with_uploads(response.streaming_content, pictures)
-    del response["Content-Length"]
+    del response["Content-Length"]  # Django has set it to the file's size, which excludes the uploads.
     return response
 
 
 def _pieces(user: User) -> Iterator[bytes]:
+    """Yield the JSON object item by item, so that a large account is never in memory at once."""
     lists = {
         "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
         "comments": _fields(writings.comments(user), COMMENT),
@@ -120,24 +122,24 @@ def _uploads(key: str, pictures: list[Picture]) -> Iterator[bytes]:
             "created_at": format_time(picture.created_at),
             "base64": None,
         }
-        before, _, after = _json(fields, depth=2).rpartition("null")  # The content is streamed in place of this last null.
-        yield f"{comma}\n    {before}".encode()
+        prefix, _, suffix = _json(fields, depth=2).rpartition("null")  # The content is streamed in place of this last null.
+        yield f"{comma}\n    {prefix}".encode()
         yield from _base64(picture.file_name(picture.address.path))
-        yield after.encode()
+        yield suffix.encode()
         comma = ","
     yield b"\n  ]" if comma else b"]"
 
 
 def _base64(name: str) -> Iterator[bytes]:
     try:
-        stored = default_storage.open(name)
+        file = default_storage.open(name)
     except FileNotFoundError:
         yield b"null"
         return
-    with stored:
+    with file:
         yield b'"'
         # Chunks of a multiple of three bytes need no Base64 padding, so they can be concatenated.
-        yield from map(base64.b64encode, stored.chunks(3 * PIECE_BYTES))
+        yield from map(base64.b64encode, file.chunks(3 * PIECE_BYTES))
         yield b'"'
 
 
@@ -146,14 +148,14 @@ def _json(item: Json, *, depth: int) -> str:
 
 
 def _fields(pages: Iterable[Iterable[Mapping[str, Any]]], names: tuple[str, ...]) -> Iterator[Json]:
-    """Pick these fields of every item. An optional text is empty if a service that is not upgraded yet does not send it."""
-    missing = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
-    return ({name: item[name] if name in item else missing[name] for name in names} for item in chain.from_iterable(pages))
+    """Pick these fields of every item. Optional text fields, which an older release of a service omits, default to empty."""
+    defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
+    return ({name: item[name] if name in item else defaults[name] for name in names} for item in chain.from_iterable(pages))
 
 
 def _slug(board_id: str) -> str | None:
-    found = board.boards.by_id(board_id)
-    return None if found is None else found["slug"]
+    post_board = board.boards.by_id(board_id)
+    return None if post_board is None else post_board["slug"]
 
 
 def _account(user: User) -> Json:
@@ -189,8 +191,8 @@ def _visits(user: User) -> Iterator[Json]:
 
 
 def _mail(user: User) -> Iterator[Json]:
-    if (chosen := subscription_of(user)) is not None:
-        yield {"frequency": chosen.frequency, "language": chosen.language, "is_confirmed": chosen.is_confirmed}
+    if (subscription := subscription_of(user)) is not None:
+        yield {"frequency": subscription.frequency, "language": subscription.language, "is_confirmed": subscription.is_confirmed}
 
 
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:

@@ -1,8 +1,7 @@
 """Writes a user's data export in a Celery task, and keeps the file for a day. `export` produces its contents.
 
-Invariants: a user has at most one export. A file's name begins with the id of its task, and a file without such a row is removed.
-Backups leave the files out. An `Export` row has a `due_at` while its task is unfinished, and a `file_name` once the file is
-complete.
+A user has at most one `Export` row. It has a `due_at` while its task is unfinished, and a `file_name` once the file is complete.
+A file's name begins with the id of its task, and a file that belongs to no row is removed. Backups leave the files out.
 """
 
 import logging
@@ -30,19 +29,17 @@ log = logging.getLogger(__name__)
 DIRECTORY = "exports"
 RETENTION = timedelta(days=1)  # Pages and the docs mention this duration.
 RETRY_TIMEOUT = timedelta(hours=6)
-# This limit excludes pictures and attachments, which are added while the file is sent.
-BYTES_MAX = 256 << 20
+BYTES_MAX = 256 << 20  # This limit excludes pictures and attachments, which are added while the file is sent.
 ID_LENGTH = 32  # Of a task's id in hexadecimal.
 
 
 def request(user: User) -> None:
     """Start an export that replaces the last one, unless one is in progress. Raises limits.TooMany at the rate limit."""
-    # The latest visits are in this process's memory, which the task cannot see.
-    visits.write()
+    visits.write()  # Stores the record of threads read, which this process buffers in memory, so that the task can export it.
     with unit_of_work():
         # The row lock serializes concurrent requests.
-        is_there = User.objects.select_for_update().filter(id=user.id).exists()
-        if is_there and not _unexpired().filter(user=user, due_at__isnull=False).exists():
+        user_exists = User.objects.select_for_update().filter(id=user.id).exists()
+        if user_exists and not _unexpired().filter(user=user, due_at__isnull=False).exists():
             limits.count_download(user)
             Export.objects.filter(user=user).delete()
             EXPORTS.begin(Export(user=user))  # Saves the row and enqueues its task.
@@ -50,15 +47,15 @@ def request(user: User) -> None:
 
 def latest(user: User) -> Export | None:
     """Return the user's current export, or None if there is none or its file is gone, as after a restore."""
-    found = _unexpired().filter(user=user).first()
-    return None if found is None or (found.file_name and not default_storage.exists(found.file_name)) else found
+    row = _unexpired().filter(user=user).first()
+    return None if row is None or (row.file_name and not default_storage.exists(row.file_name)) else row
 
 
 def open_file(user: User) -> IO[bytes] | None:
     """Open the user's export, or return None unless it is complete."""
-    found = latest(user)
+    row = latest(user)
     with suppress(FileNotFoundError):
-        return default_storage.open(found.file_name) if found is not None and found.file_name else None
+        return default_storage.open(row.file_name) if row is not None and row.file_name else None
     return None
 
 
@@ -68,18 +65,19 @@ def _unexpired() -> QuerySet[Export]:
 
 def prepare(wanted: Export) -> None:
     """The task's work: write and store the file. Raises task_rows.TryAgain if a retry may succeed."""
-    name, failed = f"{DIRECTORY}/{wanted.task_id.hex}.json", f"the data of user {wanted.user_id} was not exported"
+    name = f"{DIRECTORY}/{wanted.task_id.hex}.json"
+    failure_text = f"the data of user {wanted.user_id} was not exported"
     try:
         with tempfile.TemporaryFile() as file:
             export.write(wanted.user, file, BYTES_MAX)
             remove_strays()
-            # A directory storage chooses another name if a killed attempt has left a file.
+            # Keep the name that `save` returns: it differs if a killed attempt has left a file with this name.
             name = default_storage.save(name, File(file))
     except export.TooLarge:
-        log.error("%s: it has more than %d MiB", failed, BYTES_MAX >> 20)
+        log.error("%s: it has more than %d MiB", failure_text, BYTES_MAX >> 20)
         return
     except (Unavailable, OSError) as error:
-        raise task_rows.TryAgain(f"{failed}: {error}") from None
+        raise task_rows.TryAgain(f"{failure_text}: {error}") from None
     with unit_of_work():
         is_wanted = Export.objects.filter(task_id=wanted.task_id, due_at__isnull=False).update(file_name=name, due_at=None)
     if not is_wanted:  # The export was replaced or deleted meanwhile.
@@ -100,19 +98,21 @@ def remove_expired() -> None:
 def remove_strays() -> None:
     """Delete the files without a row: those of deleted accounts, replaced exports and killed attempts."""
     # List the files before reading the rows, because a row is always created before its file.
-    if not (files := listed(default_storage, DIRECTORY)[1]):
+    _directories, files = listed(default_storage, DIRECTORY)
+    if not files:
         return
     rows = Export.objects.values_list("task_id", "file_name", "due_at")
-    kept = {task_id.hex if due_at else name for task_id, name, due_at in rows}  # An unfinished task keeps all its files.
+    # A finished export keeps the file that it names. An unfinished one keeps every file that begins with its task's id.
+    kept = {task_id.hex if due_at else name for task_id, name, due_at in rows}
     for file in files:
-        if not kept & {file[:ID_LENGTH], f"{DIRECTORY}/{file}"}:
+        if file[:ID_LENGTH] not in kept and f"{DIRECTORY}/{file}" not in kept:
             default_storage.delete(f"{DIRECTORY}/{file}")
 
 
 def erase(began: datetime) -> None:
-    """When deleted texts are purged from disk, delete earlier exports, which may hold them, and restart unfinished ones."""
-    EXPORTS.renew(created_at__lt=began)
-    EXPORTS.renew(created_at__gt=now())  # Created before the clock was set back.
+    """A purge erases deleted texts from disk. Delete the exports from before it `began`, because they may hold such texts."""
+    EXPORTS.renew(created_at__lt=began)  # Restarts the unfinished exports with a new task.
+    EXPORTS.renew(created_at__gt=now())  # Also those that seem to be from the future, because the clock was set back.
     with unit_of_work():
         Export.objects.filter(written_before("created_at", began), due_at__isnull=True).delete()
     remove_strays()

@@ -26,8 +26,7 @@ from board_web.personal.models import ResetMail
 
 log = logging.getLogger(__name__)
 WAITING_MAX = 1000  # The most unsent requests; further ones are dropped.
-# A family may share an address. Each account gets a mail of its own.
-ACCOUNTS_MAX = 5
+ACCOUNTS_MAX = 5  # The most accounts that one request mails, each separately. A family may share an address.
 RETRY_TIMEOUT = timedelta(days=1)
 JOIN_PAUSE_SECONDS = 0.1
 

@@ -1,7 +1,8 @@
 """Builds the text and headers of notification mails, in the active language.
 
 Titles and texts are fetched from their services on behalf of the recipient just before sending, so they are never out of date. A
-notification's "cause" is the notification service's key for the event behind it.
+notification's `cause` is the key of the event behind it, such as "comment:17". Two values of its `kind` are special here: a
+"decision" is a moderator's action, and a "notice" is a post that staff announce. The services call a post an "article".
 """
 
 from collections.abc import Iterable
@@ -43,12 +44,13 @@ def mails_for(subscription: Subscription, found: NotificationPage, causes: set[s
     article_ids = sorted({item["article_id"] for item in found["items"] if item["article_id"]})
     articles = {post["id"]: post for post in board.article_states(article_ids, subscription.user)} if article_ids else {}
     items = _with_current_texts(subscription.user, found["items"], articles)
+    # For each notification whose mail would contain a whole post: the key by which repeats of that post are recognized.
     keys = {item["cause"]: _post_key(articles[item["article_id"] or ""]) for item in items if _is_whole_post(item)}
     items = _without_repeats(subscription, items, keys)
 
-    def mail_of(group: list[Notification], unread: int, done: set[str]) -> Mail:
+    def mail_of(group: list[Notification], unread: int, covered_causes: set[str]) -> Mail:
         post_keys = frozenset(keys[item["cause"]] for item in group if item["cause"] in keys)
-        return Mail(message_for(subscription, found | {"items": group, "unread": unread}), done, post_keys)
+        return Mail(message_for(subscription, found | {"items": group, "unread": unread}), covered_causes, post_keys)
 
     if subscription.frequency == Frequency.DAILY:  # The digest's total leaves out the items that were dropped above.
         return [mail_of(items, found["unread"] - len(found["items"]) + len(items), set(causes))] if items else []
@@ -68,9 +70,12 @@ def _without_repeats(subscription: Subscription, items: list[Notification], keys
     """Drop repeats of a post, which can arrive by a follow or mention and as a staff notice. The notice is preferred."""
     if not keys:
         return items
-    mailed = set(MailItem.objects.filter(subscription=subscription, cause__in=keys.values()).values_list("cause", flat=True))
-    announced = {keys[item["cause"]] for item in items if item["kind"] == "notice" and item["cause"] in keys}
-    return [item for item in items if keys.get(item["cause"]) not in (mailed if item["kind"] == "notice" else mailed | announced)]
+    mailed_keys = set(MailItem.objects.filter(subscription=subscription, cause__in=keys.values()).values_list("cause", flat=True))
+    notice_keys = {keys[item["cause"]] for item in items if item["kind"] == "notice" and item["cause"] in keys}
+    all_keys = (
+        mailed_keys | notice_keys
+    )  # A notice yields only to an earlier mail. Any other item also yields to a notice in `items`.
+    return [item for item in items if keys.get(item["cause"]) not in (mailed_keys if item["kind"] == "notice" else all_keys)]
 
 
 def _with_current_texts(reader: User, items: list[Notification], articles: dict[str, Article]) -> list[Notification]:
@@ -80,15 +85,17 @@ def _with_current_texts(reader: User, items: list[Notification], articles: dict[
     current = []
     for item in items:
         article, comment = articles.get(item["article_id"] or ""), comments.get(item["comment_id"] or "")
-        # The service gives no title if the reader has blocked the post's author, or if that account is deleted.
+        # A notification has no title if the reader has blocked the post's author, or that account is deleted. Keep it blank.
         title = article["title"] if article is not None and item["title"] else ""
         # Moderation decisions and entries without a post are always kept.
         if item["kind"] == "decision" or item["article_id"] is None:
             text = comment["content"] if article is not None and comment is not None and not comment["hidden_reason"] else ""
         elif article is None or (item["comment_id"] and (comment is None or comment["hidden_reason"])):
-            continue
+            continue  # The post or the comment is deleted, hidden or unreadable.
+        elif comment is not None:
+            text = comment["content"]
         else:
-            text = comment["content"] if comment is not None else article["content"] if title else ""
+            text = article["content"] if title else ""
         current.append(item | {"title": title, "excerpt": text})
     return current
 
@@ -101,27 +108,27 @@ def _grouped(items: Iterable[Notification], *fields: str) -> list[list[Notificat
 
 
 def message_for(subscription: Subscription, found: NotificationPage) -> EmailMessage:
-    """Build one mail of these entries. If all are about one post, it belongs to the thread of that post."""
+    """Build one mail of these notifications. If all are about one post, mail programs thread it with others about that post."""
     items, count = found["items"], found["unread"]
     names = dict(User.objects.filter(id__in=[item["actor_id"] for item in items if item["actor_id"]]).values_list("id", "name"))
     posts = _grouped(items, "article_id")
     sections = [_section(group, names) for post in posts for group in _grouped(post, "kind", "action")]
     paragraphs = [text for section in sections for text in (_heading(section), *map(_paragraph, section.entries)) if text]
-    rest = []
+    overflow = []  # A closing line about the notifications that did not fit.
     if (more := count - sum(item["count"] for item in items)) > 0:
-        rest.append(ngettext("And %(count)d more notification.", "And %(count)d more notifications.", more) % {"count": more})
+        overflow.append(ngettext("And %(count)d more notification.", "And %(count)d more notifications.", more) % {"count": more})
     unsubscribe = deployment.absolute(None, reverse("personal:unsubscribe", query={"key": subscription.unsubscribe_key}))
-    everything, choice = (deployment.absolute(None, reverse(name)) for name in ("notifications:list", "personal:mail"))
+    list_url, settings_url = (deployment.absolute(None, reverse(name)) for name in ("notifications:list", "personal:mail"))
     footer = (
         "-- ",
-        _("All notifications: %(link)s") % {"link": everything},
-        _("Choose how often you get e-mail: %(link)s") % {"link": choice},
+        _("All notifications: %(link)s") % {"link": list_url},
+        _("Choose how often you get e-mail: %(link)s") % {"link": settings_url},
         _("Unsubscribe: %(link)s") % {"link": unsubscribe},
     )
     summary = ngettext("%(count)d new notification", "%(count)d new notifications", count) % {"count": count}
     headers = {"List-Unsubscribe": f"<{unsubscribe}>", "List-Unsubscribe-Post": "List-Unsubscribe=One-Click"}
     if len(posts) == 1 and items[0]["article_id"]:
-        # Some mail programs also need the same subject for a thread.
+        # The subject is the post's title, because some mail programs thread only mails with the same subject.
         subject = direction.one_line(items[0]["title"] or "") or _heading(sections[0])
         headers |= _thread_headers(subscription.user, items)
     else:
@@ -129,35 +136,36 @@ def message_for(subscription: Subscription, found: NotificationPage) -> EmailMes
     return mailer.compose(
         subscription.user,
         subject,
-        [*paragraphs, *rest, "\n".join(footer)],
+        [*paragraphs, *overflow, "\n".join(footer)],
         headers,
         heading=summary,
         sections=sections,
-        content=[*rest, everything],
-        button=Link(_("See all notifications"), everything),
-        footer=[Link(_("Choose how often you get e-mail"), choice), Link(_("Unsubscribe"), unsubscribe)],
+        content=[*overflow, list_url],
+        button=Link(_("See all notifications"), list_url),
+        footer=[Link(_("Choose how often you get e-mail"), settings_url), Link(_("Unsubscribe"), unsubscribe)],
     )
 
 
 def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
-    """The mail with the post begins the thread. The others refer to it, even if it was never sent (RFC 5322, 3.6.4)."""
+    """Make the mail about a new post the thread's root. Others refer to it, even if it was never sent (RFC 5322, 3.6.4)."""
     article_id = items[0]["article_id"]
-    first = mailer.message_id(f"post.{article_id}.{reader.id}")
+    root_id = mailer.message_id(f"post.{article_id}.{reader.id}")
     # A member is notified of each cause only once, so no other mail has this id.
     if any(item.get("cause") == f"article:{article_id}" for item in items):
-        return {"Message-ID": first}
-    return {"In-Reply-To": first, "References": first}
+        return {"Message-ID": root_id}
+    return {"In-Reply-To": root_id, "References": root_id}
 
 
 def _section(items: list[Notification], names: dict[int, str]) -> Section:
     entries = []
     for item in items:
-        writer_id, path = int(item["actor_id"] or 0), address_of(item, item["first_comment_id"])
+        writer_id = int(item["actor_id"] or 0)
+        path = address_of(item, item["first_comment_id"])
         text = markdown.as_text(item["excerpt"], TEXT_MAX) if item["excerpt"] else ""
         url = deployment.absolute(None, path) if path else ""
         entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url))
-    what = headline(items[0] | {"count": sum(item["count"] for item in items)})
-    return Section(what, direction.one_line(items[0]["title"] or ""), entries)
+    section_headline = headline(items[0] | {"count": sum(item["count"] for item in items)})
+    return Section(section_headline, direction.one_line(items[0]["title"] or ""), entries)
 
 
 def _heading(section: Section) -> str:
@@ -165,6 +173,6 @@ def _heading(section: Section) -> str:
 
 
 def _paragraph(entry: Entry) -> str:
-    reason = entry.reason and f"{_('Reason:')} {entry.reason}"
+    reason = f"{_('Reason:')} {entry.reason}" if entry.reason else ""
     indented = "\n".join(f"{INDENT}{line}".rstrip() for line in entry.text.split("\n"))
-    return "\n".join(filter(None, (entry.writer and f"{entry.writer}:", indented, reason, entry.url)))
+    return "\n".join(filter(None, (f"{entry.writer}:" if entry.writer else "", indented, reason, entry.url)))

@@ -64,7 +64,7 @@ class _Backend(EmailBackend):
 
         class Connection(base):  # type: ignore[misc,valid-type]
             def __init__(self, *address: Any, **options: Any) -> None:
-                # The constructor waits for the server's greeting, and `abort` must be able to end that.
+                # Register first, so that `abort` can interrupt the base constructor, which waits for the server's greeting.
                 backend._newest = self
                 super().__init__(*address, **options | {"local_hostname": _host_name()})
 
@@ -73,36 +73,35 @@ class _Backend(EmailBackend):
     def abort(self) -> None:
         """Shut down the connection, to interrupt another thread that is waiting on it."""
         with suppress(OSError):
-            if self._newest is not None and (connected := self._newest.sock) is not None:
-                connected.shutdown(socket.SHUT_RDWR)
+            if self._newest is not None and (sock := self._newest.sock) is not None:
+                sock.shutdown(socket.SHUT_RDWR)
 
 
 class _Message(EmailMultiAlternatives):
     """A mail with only 7-bit lines, which every server accepts (RFC 6152)."""
 
     def message(self, **options: Any) -> Any:
-        made = super().message(**options)
-        for part in made.walk():
+        mime = super().message(**options)
+        for part in mime.walk():
             if part["Content-Transfer-Encoding"] == "8bit":
                 part.set_payload(quopri.encodestring(cast("bytes", part.get_payload(decode=True))).decode())
                 part.replace_header("Content-Transfer-Encoding", "quoted-printable")
         # Python's default policy loses spaces when it folds a long subject that is not ASCII. `Header` folds it correctly.
-        # A title that looks like an encoded word is encoded too, or mail programs would decode it.
+        # A subject with "=?" looks like an RFC 2047 encoded word. Force its encoding, or mail programs would decode it.
         charset = "utf-8" if "=?" in self.subject else None
-        del made["Subject"]
-        made.set_raw("Subject", Header(str(self.subject), charset, header_name="Subject").encode())
-        # A folded List-Unsubscribe would become encoded words, which mail programs do not take for a link.
-        made.policy = made.policy.clone(max_line_length=LINE_MAX)
-        return made
+        del mime["Subject"]
+        mime.set_raw("Subject", Header(str(self.subject), charset, header_name="Subject").encode())
+        # Allow long lines: folding would turn List-Unsubscribe into encoded words, which mail programs do not take for a link.
+        mime.policy = mime.policy.clone(max_line_length=LINE_MAX)
+        return mime
 
 
 def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, str] | None = None, **html: Any) -> EmailMessage:
     """Build a mail whose subject begins with the site's name, as plain text and as HTML.
 
-    `html` has further arguments of `mail_html.render`, and its `heading` and `content` replace the subject and the paragraphs.
+    `html` goes to `mail_html.render`. In the HTML version only, its `heading` and `content` replace `subject` and `paragraphs`.
     """
-    # The worker does not follow changes of the site's name, so it is loaded for each mail.
-    site = current.load()
+    site = current.load()  # Reloaded for each mail, because nothing refreshes the worker's cache of the site's settings.
     page = mail_html.render(site, user.name, html.pop("heading", subject), html.pop("content", paragraphs), **html)
     subject = " ".join(f"[{one_line(site.name).strip()}] {subject}".split())
     headers = {"Auto-Submitted": "auto-generated", "Message-ID": make_msgid(domain=_host_name()), **(headers or {})}
@@ -111,7 +110,8 @@ def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, 
 
 def send_test(server: smtp.Server, message: EmailMessage) -> None:
     """Send a mail through this server at once. Raises OSError if it fails, and TimeoutError after TEST_SECONDS."""
-    backend, message.from_email = _Backend(**server.arguments()), server.sender
+    backend = _Backend(**server.arguments())
+    message.from_email = server.sender
 
     def send() -> None:
         try:
@@ -121,13 +121,13 @@ def send_test(server: smtp.Server, message: EmailMessage) -> None:
             with suppress(OSError):
                 backend.close()
 
-    # The socket's timeout bounds neither the DNS lookup nor a server that answers byte by byte.
-    thread = ThreadPoolExecutor(1, "test-mail")
+    # A thread gives an overall deadline. The socket's timeout bounds neither DNS nor a server that answers byte by byte.
+    executor = ThreadPoolExecutor(1, "test-mail")
     try:
-        thread.submit(send).result(TEST_SECONDS)
+        executor.submit(send).result(TEST_SECONDS)
     finally:
         backend.abort()
-        thread.shutdown(wait=False)
+        executor.shutdown(wait=False)
 
 
 class Mailer:
@@ -145,7 +145,7 @@ class Mailer:
         self._close()
 
     def _close(self) -> None:
-        # A mail that the server has accepted is sent, however the connection ends.
+        # Errors on closing are ignored, because the mails that the server has accepted are sent anyway.
         with suppress(OSError):
             if self._backend is not None:
                 self._backend.close()
@@ -155,31 +155,32 @@ class Mailer:
 
         Raises Deferred if the server has deferred this mail, and task_rows.TryAgain if it accepts none at present.
         """
-        failed = f"the {what} for user {user.id} was not sent through {URL_VARIABLE if settings.SMTP else 'the stored server'}"
+        failure_text = (
+            f"the {what} for user {user.id} was not sent through {URL_VARIABLE if settings.SMTP else 'the stored server'}"
+        )
         if self._backend is None:
             cause = f"mail is off or paused at /mod/mail, or the worker lacks {URL_VARIABLE}"
-            raise task_rows.TryAgain(f"{failed}: {cause}", cause)
+            raise task_rows.TryAgain(f"{failure_text}: {cause}", cause)
         message.from_email = self._sender
         credentials = self._backend.username or "", self._backend.password or ""
         try:
             self._backend.open()
             assert self._backend.connection is not None
             self._backend.connection.ehlo_or_helo_if_needed()
-        # A host name that IDNA cannot encode raises UnicodeError.
-        except (OSError, UnicodeError) as error:
+        except (OSError, UnicodeError) as error:  # A host name that IDNA cannot encode raises UnicodeError.
             cause = smtp_replies.describe(error, *credentials)
-            raise task_rows.TryAgain(f"{failed}: {cause}", cause) from None
+            raise task_rows.TryAgain(f"{failure_text}: {cause}", cause) from None
         try:
             self._backend.send_messages([message])
         except OSError as error:
-            # The server may have hung up, or be in the middle of a transaction.
-            self._close()
-            cause, concerns_recipient = smtp_replies.describe(error, *credentials), smtp_replies.concerns_recipient(error)
+            self._close()  # The server may have hung up or be in mid-transaction, so the next mail reconnects.
+            cause = smtp_replies.describe(error, *credentials)
+            concerns_recipient = smtp_replies.concerns_recipient(error)
             if not (concerns_recipient and smtp_replies.is_permanent(error)):
-                # The second argument is shown to the operator, who can do nothing about a recipient's full mailbox.
-                raise Deferred(f"{failed}: {cause}", None if concerns_recipient else cause) from None
-            log.error("%s, and is dropped: %s", failed, cause)
+                # The second argument alerts the operator. It is None for a recipient's problem, such as a full mailbox.
+                raise Deferred(f"{failure_text}: {cause}", None if concerns_recipient else cause) from None
+            log.error("%s, and is dropped: %s", failure_text, cause)
         except (ValueError, MessageError):
-            log.error("%s: the address cannot be written in a mail", failed)
+            log.error("%s: the address cannot be written in a mail", failure_text)
         else:
             log.info("sent a %s to user %d", what, user.id)

@@ -56,8 +56,7 @@ class Subscription(models.Model):
     user = models.OneToOneField(User, on_delete=models.CASCADE, primary_key=True, related_name="+")
     frequency = models.CharField(max_length=10, choices=Frequency)
     language = models.CharField(max_length=16)
-    # Mail is sent only while this is the account's address.
-    confirmed_email = models.CharField(max_length=EMAIL_MAX, default="")
+    confirmed_email = models.CharField(max_length=EMAIL_MAX, default="")  # Mail is sent only while this is the account's address.
     # The secret in unsubscribe links. It is stored rather than signed, so that old links outlive a change of the board's keys.
     unsubscribe_key = models.CharField(max_length=32, unique=True)
     since = models.DateTimeField()  # Notifications from before this time are not mailed.
@@ -104,8 +103,7 @@ class MailItem(models.Model):
     at = models.DateTimeField(db_index=True)  # The time of that event.
     is_bulk = models.BooleanField()  # True for daily digests and for events with many recipients; False for personal mail.
     due_at = models.DateTimeField(null=True)  # When to send the item; null once it has been sent or dropped.
-    # Why the last attempt failed, if the operator has to know.
-    failure = models.TextField(null=True)
+    failure = models.TextField(null=True)  # Why the last attempt failed, if the operator has to know.
 
     class Meta:
         db_table = "mail_item"
@@ -126,8 +124,7 @@ class MailServer(models.Model):
     """The mail server that staff have set: one row, or none. `board_web.smtp` reads and writes it."""
 
     id = models.SmallIntegerField(primary_key=True)
-    # Empty if the row only records that the server in BOARD_SMTP_URL was tested.
-    host = models.TextField(default="")
+    host = models.TextField(default="")  # Empty if the row only records that the server in BOARD_SMTP_URL was tested.
     port = models.IntegerField(default=0)
     encryption = models.TextField(default="")
     username = models.TextField(default="")
@@ -135,8 +132,7 @@ class MailServer(models.Model):
     sender = models.TextField(default="")
     # Identifies the deployment that saved this row. Any other deployment, such as a restored backup, sends no mail with it.
     place = models.TextField(default="")
-    # A keyed hash of the settings with which a test message was last sent.
-    tested = models.TextField(default="")
+    tested = models.TextField(default="")  # A keyed hash of the settings with which a test message was last sent.
 
     class Meta:
         db_table = "mail_server"

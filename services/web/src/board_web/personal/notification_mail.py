@@ -30,8 +30,7 @@ MAILS_MAX, BATCH_SECONDS = 50, 10.0
 # A digest covers at most ITEMS_MAX items, and any mail lists at most ENTRIES_MAX of them. The notification service has the same
 # limits. Further items go into another mail.
 ITEMS_MAX, ENTRIES_MAX = 1000, 50
-# Items claimed by a task become due again after this time, in case the task has died.
-CLAIM = timedelta(minutes=2)
+CLAIM = timedelta(minutes=2)  # Items claimed by a task become due again after this time, in case the task has died.
 RETRY_MIN = timedelta(seconds=15)  # The shortest pause after the server has refused a mail.
 AGE_MAX = timedelta(days=3)  # Older notifications are not mailed.
 _HAS_FAILED = Case(When(failure=None, then=0), default=1)  # A sort key that puts items with a failed attempt last.
@@ -46,12 +45,13 @@ def begin_batch(*, is_bulk: bool) -> None:
     batches = MailBatch.objects.filter(is_bulk=is_bulk)
     if _due().filter(is_bulk=is_bulk).exists() and not batches.exclude(due_at=None).exists():
         with unit_of_work():
-            batches.filter(due_at=None).delete()
+            batches.filter(due_at=None).delete()  # A batch that was given up. Only one row for each `is_bulk` may exist.
             BATCHES.begin(MailBatch(is_bulk=is_bulk))
 
 
 def _send_batch(batch: MailBatch) -> None:
-    # Mail that the server has refused comes last, so that no amount of it holds up other mail.
+    """Send the due mail, member by member, within one task's limits. Enqueue another batch for whatever is left."""
+    # Mail that the server has refused comes last, so that it cannot hold up other mail. A subscription's id is its user's id.
     in_order = _due().filter(is_bulk=batch.is_bulk).order_by(_HAS_FAILED, "due_at")
     with mailer.Mailer() as server:
         sending = _Sending(server, time.monotonic() + BATCH_SECONDS)
@@ -87,61 +87,63 @@ class _Sending:
         if subscription is None:
             return
         is_digest = subscription.frequency == Frequency.DAILY
-        with unit_of_work():
-            due = _due().filter(subscription=subscription).select_for_update()
-            in_order = due.order_by(_HAS_FAILED, "id")
-            queued = list(in_order.values_list("cause", flat=True)[: ITEMS_MAX if is_digest else ENTRIES_MAX])
-            causes = set(queued)
-            _waiting(subscription, causes).update(due_at=now() + CLAIM)
+        with unit_of_work():  # Claim the items by postponing them, so that no other task sends them too.
+            due_items = _due().filter(subscription=subscription).select_for_update()
+            in_order = due_items.order_by(_HAS_FAILED, "id")
+            ordered_causes = list(in_order.values_list("cause", flat=True)[: ITEMS_MAX if is_digest else ENTRIES_MAX])
+            causes = set(ordered_causes)  # Shrinks as the mails are handled.
+            _unsent_items(subscription, causes).update(due_at=now() + CLAIM)
         try:
             mails = _mails(subscription, causes) if causes and subscription.is_active else []
             # Drop the items that no mail covers, such as those read or deleted meanwhile. Send the rest in queue order.
-            _update(subscription, causes.difference(*(mail.causes for mail in mails)), due_at=None)
-            mails.sort(key=lambda mail: min(map(queued.index, mail.causes)))
+            _update_unsent(subscription, causes.difference(*(mail.causes for mail in mails)), due_at=None)
+            mails.sort(key=lambda mail: min(map(ordered_causes.index, mail.causes)))
             for mail in mails:
                 self._send(subscription, mail, is_first=mail is mails[0])
                 causes -= mail.causes
         except Refused as error:  # The notification service answered 4xx. The items are due again when the claim ends.
             log.warning("the mail for user %d is tried again in %s: %s", user_id, CLAIM, error)
-        except (task_rows.TryAgain, Unavailable) as error:
-            _update(subscription, causes, due_at=now(), failure=error.failure if isinstance(error, task_rows.TryAgain) else None)
+        except (task_rows.TryAgain, Unavailable) as error:  # Release the claim on the remaining items, and retry the task.
+            _update_unsent(
+                subscription, causes, due_at=now(), failure=error.failure if isinstance(error, task_rows.TryAgain) else None
+            )
             raise task_rows.TryAgain(str(error)) from None
 
     def _send(self, subscription: Subscription, mail: "Mail", *, is_first: bool) -> None:
         if self.is_over and not is_first:  # Leave the mail to the next batch. A member's first mail is always attempted.
-            _update(subscription, mail.causes, due_at=now())
+            _update_unsent(subscription, mail.causes, due_at=now())
             return
         try:
             self._server.send("notification mail", subscription.user, mail.message)
         except mailer.Deferred as error:
             self.refused += 1
-            oldest = _waiting(subscription, mail.causes).aggregate(at=Min("at"))["at"] or now()
-            pause = max(RETRY_MIN, task_rows.pause_after(now() - oldest))
+            oldest = _unsent_items(subscription, mail.causes).aggregate(at=Min("at"))["at"] or now()
+            pause = max(RETRY_MIN, task_rows.pause_after(now() - oldest))  # The back-off grows with the oldest item's age.
             log.warning("%s; it is tried again in %d s", error, pause.total_seconds())
-            _update(subscription, mail.causes, due_at=now() + pause, failure=error.failure)
+            _update_unsent(subscription, mail.causes, due_at=now() + pause, failure=error.failure)
         else:
             self.sent += 1
             mailed_posts = [MailItem(subscription=subscription, cause=key, at=now(), is_bulk=False) for key in mail.post_keys]
             with unit_of_work():
-                _waiting(subscription, mail.causes).update(due_at=None, failure=None)
-                MailItem.objects.bulk_create(mailed_posts, ignore_conflicts=True)  # So that no post is mailed twice.
+                _unsent_items(subscription, mail.causes).update(due_at=None, failure=None)
+                MailItem.objects.bulk_create(mailed_posts, ignore_conflicts=True)  # Marker rows, so that no post is mailed twice.
 
 
-def _waiting(subscription: Subscription, causes: set[str]) -> QuerySet[MailItem]:
+def _unsent_items(subscription: Subscription, causes: set[str]) -> QuerySet[MailItem]:
     return MailItem.objects.filter(subscription=subscription, cause__in=causes, due_at__isnull=False)
 
 
-def _update(subscription: Subscription, causes: set[str], **fields: object) -> None:
+def _update_unsent(subscription: Subscription, causes: set[str], **fields: object) -> None:
     if causes:
         with unit_of_work():
-            _waiting(subscription, causes).update(**fields)
+            _unsent_items(subscription, causes).update(**fields)
 
 
 def _mails(subscription: Subscription, causes: set[str]) -> "list[Mail]":
     from board_web.personal.mail_text import mails_for  # noqa: PLC0415 - a worker that sends no mail need not load the pages
 
-    found = service.selection(subscription.user, sorted(causes))
-    if found["delayed"]:
+    selection = service.selection(subscription.user, sorted(causes))
+    if selection["delayed"]:  # The notification service's Kafka consumer lags.
         raise task_rows.TryAgain("mail waits for the notification worker, which may not know of a deletion yet")
     with translation.override(subscription.language):
-        return mails_for(subscription, found, causes)
+        return mails_for(subscription, selection, causes)

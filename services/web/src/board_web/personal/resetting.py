@@ -15,8 +15,7 @@ from board_web import deployment
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 
-# Hard-coded, because `reverse` would make the worker import the URLconf, and with it every view.
-PATH = "/reset"
+PATH = "/reset"  # Hard-coded, because `reverse` would make the worker import the URLconf, and with it every view.
 
 
 class LinkEnded(Exception):

@@ -76,11 +76,11 @@ class ServerForm(ConfirmForm):
     )
 
     def __init__(self, data: Any, user: User) -> None:
-        # `is_fixed`: BOARD_SMTP_URL sets the server, so the settings are read-only and only the test's recipient can be entered.
-        self.is_fixed, self.is_on, self.is_tested = settings.SMTP is not None, smtp.load() is not None, smtp.is_tested()
+        self.is_fixed = settings.SMTP is not None  # BOARD_SMTP_URL sets the server, so only the test's recipient is editable.
+        self.is_on, self.is_tested = smtp.load() is not None, smtp.is_tested()  # For the template.
         self.known = smtp.load() if self.is_fixed else smtp.stored()  # The current settings, or None.
-        shown = vars(replace(self.known, password="")) if self.known else {"sender": settings.DEFAULT_FROM_EMAIL}
-        super().__init__(data, auto_id="mail_%s", initial=shown | {"recipient": user.email})
+        initial = vars(replace(self.known, password="")) if self.known else {"sender": settings.DEFAULT_FROM_EMAIL}
+        super().__init__(data, auto_id="mail_%s", initial=initial | {"recipient": user.email})
         self.fields["password"].label = _("Your password on this board")
         self.turns_off = self.is_bound and "off" in data and not self.is_fixed  # The button that turns mail off.
         if self.is_fixed:
@@ -96,13 +96,14 @@ class ServerForm(ConfirmForm):
     def full_clean(self) -> None:
         """Validate the form, and keep only the errors of the fields that the pressed button needs."""
         super().full_clean()
-        if needed := "recipient" if self.is_fixed else "password" if self.turns_off else "":
-            for name in set(self.errors) - {needed}:
+        if self.is_fixed or self.turns_off:
+            needed_field = "recipient" if self.is_fixed else "password"
+            for name in set(self.errors) - {needed_field}:
                 del self.errors[name]
 
     def clean_host(self) -> str:
         """Return the host without a port. Staff often paste smtp.example.org:587; `clean` reads the port from the raw value."""
-        host = _split(self.cleaned_data["host"])[0]
+        host, _port = _split(self.cleaned_data["host"])
         try:
             return str(ip_address(host.strip("[]")))
         except ValueError:
@@ -117,7 +118,7 @@ class ServerForm(ConfirmForm):
     def clean_sender(self) -> str:
         typed: str = self.cleaned_data["sender"]
         header = smtp.from_header(typed)
-        # Python's parser drops what it cannot read, such as a second address.
+        # Python's parser silently drops what it cannot read, such as a second address, so compare the numbers of @ signs.
         if not header or typed.count("@") != header.count("@") or re.search(r"[\x00-\x1f]", typed):
             raise forms.ValidationError(_BAD_ADDRESS)
         return header
@@ -127,8 +128,9 @@ class ServerForm(ConfirmForm):
         typed = self.cleaned_data
         if self.is_fixed or self.errors.keys() & {"host", "port", "encryption", "username", "password_of_server"}:
             return
-        port = _split(self["host"].value().strip())[1] or typed["port"] or smtp.PORTS[typed["encryption"]]
-        if port > PORT_MAX or typed["port"] not in (None, port):
+        _host, pasted_port = _split(self["host"].value().strip())
+        port = pasted_port or typed["port"] or smtp.PORTS[typed["encryption"]]
+        if port > PORT_MAX or typed["port"] not in (None, port):  # The pasted port is invalid, or contradicts the port field.
             self.add_error("host", gettext("Enter the name without the port, which has a field of its own."))
             return
         server = smtp.Server(typed["host"], port, typed["encryption"], typed["username"])
@@ -169,8 +171,8 @@ class ServerForm(ConfirmForm):
 
 def _split(host: str) -> tuple[str, int | None]:
     """Return the name and the port of `name:port`. An IPv6 address has a port only behind its brackets."""
-    found = re.fullmatch(r"([^:]+|\[.+\]):([0-9]{1,5})", host)
-    return (found[1], int(found[2])) if found else (host, None)
+    match = re.fullmatch(r"([^:]+|\[.+\]):([0-9]{1,5})", host)
+    return (match[1], int(match[2])) if match else (host, None)
 
 
 def _test_message(recipient: str) -> EmailMessage:

@@ -19,16 +19,16 @@ WORDS_MAX = 300  # The most characters of a server's reply that are quoted.
 _STATUS = re.compile(r"(?<![\d.])[245]\.(\d{1,3}\.\d{1,3})(?!\.?\d)")
 # A bad mailbox, system or syntax, an ambiguous or moved mailbox, and a domain that takes no mail (RFC 7505).
 _BAD_ADDRESS = {"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"}
-# A disabled or full mailbox. After DATA, providers use these for the sender's mailbox too.
+# A disabled or full mailbox. These count only in reply to RCPT: after DATA, providers use them for the sender's mailbox too.
 _BAD_MAILBOX = {"2.1", "2.2"}
 _UNSPECIFIC = {"", "0.0", "1.0", "2.0", "5.0"}  # No code, or one that names no cause, so the reply's text has to decide.
-_NO_RECIPIENT = re.compile(
+_NO_RECIPIENT = re.compile(  # Common wordings of "this recipient does not exist or takes no mail".
     r"(no such|unknown|invalid|not a valid) (user|person|mailbox|recipient)|unroute?able address"
     r"|(user|mailbox|recipient|account|address)\b.{0,40}\b(unknown|not found|does(n't| not) exist)"
     r"|mailbox (is )?(unavailable|disabled|full|name not allowed)",
     re.IGNORECASE,
 )
-# Postfix and Exim check the sender when they get RCPT, and then use the codes and words for a bad address.
+# A reply that matches either of these blames the sender. Postfix and Exim reject a sender at RCPT, with a bad recipient's codes.
 _ABOUT_SENDER = re.compile(r"sender|\bfrom\b.{0,3}(address|header|domain)|mail from|return.path", re.IGNORECASE)
 _ABOUT_POLICY = re.compile(r"relay|auth|log.?in|polic|spam|block|limit|quota|denied|sending|\byour\b", re.IGNORECASE)
 _ADDRESS = re.compile(r"""[^\s<>()@]+@[^\s<>()@,;]+""")
@@ -52,10 +52,10 @@ def is_permanent(error: Exception) -> bool:
 def concerns_recipient(error: Exception) -> bool:
     """Whether the server says that this recipient's address or mailbox is the problem. In doubt it is False."""
     is_at_rcpt = isinstance(error, smtplib.SMTPRecipientsRefused)  # The server rejected the RCPT TO command.
-    text = " ".join(_ADDRESS.sub("", _reply(error)[1]).split())
+    text = " ".join(_ADDRESS.sub("", _reply(error)[1]).split())  # Without addresses, whose words could match the patterns.
     if not (is_at_rcpt or isinstance(error, smtplib.SMTPDataError)) or _ABOUT_SENDER.search(text):
         return False
-    status = found[1] if (found := _STATUS.search(text)) else ""
+    status = match[1] if (match := _STATUS.search(text)) else ""
     if status in _BAD_ADDRESS or (is_at_rcpt and status in _BAD_MAILBOX):
         return True
     return is_at_rcpt and status in _UNSPECIFIC and bool(_NO_RECIPIENT.search(text)) and not _ABOUT_POLICY.search(text)
@@ -85,7 +85,7 @@ def describe(error: Exception, username: str, password: str) -> str:
 def explain(error: Exception, username: str, password: str) -> str:
     """Tell staff why a test message has failed and what to change, in the active language."""
     code, words = _censored(error, username, password)
-    # Only SMTP rejections are quoted, or the form could be used to read the banners of internal services.
+    # Only SMTP rejections are quoted. Otherwise the form could be used to read the banners of internal services.
     quotation = _("The server said: %(reply)s") % {"reply": f"{code} {words}"} if code in _REFUSALS else ""
     return f"{_advice(error, code)} {quotation}".strip()
 
@@ -98,7 +98,7 @@ def _advice(error: Exception, code: int) -> str:
         return _("The mail server refused the address for the test. Check it, or try another one.")
     if isinstance(error, smtplib.SMTPSenderRefused) or (code in _REFUSALS and _ABOUT_SENDER.search(_reply(error)[1])):
         return _("The mail server refused the sender. Use an address that belongs to this mail account.")
-    by_kind = {
+    advice_by_error = {
         smtplib.SMTPAuthenticationError: _(
             "The mail server refused the user name or the password. Many providers require an app password."
         ),
@@ -111,7 +111,7 @@ def _advice(error: Exception, code: int) -> str:
         ssl.SSLError: _("The encryption does not fit the port. Usually 587 goes with STARTTLS, and 465 with SSL/TLS."),
         socket.gaierror: _("No server with this name was found. Check its spelling."),
     }
-    if advice := next((text for kind, text in by_kind.items() if isinstance(error, kind)), ""):
+    if advice := next((text for error_type, text in advice_by_error.items() if isinstance(error, error_type)), ""):
         return advice
     if code in _REFUSALS:
         return _("The mail server refused the message. Your mail provider can tell you why.")

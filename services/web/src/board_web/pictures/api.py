@@ -145,11 +145,11 @@ class PicturesView(UploadView):
         It is encoded again, upright and without metadata, and removed after two days unless a text of its owner has it.
         """
         receiving.require_whole(request)  # Raises NotTaken if the upload middleware has rejected and truncated the body.
-        given = {**query_of(request, AltQuery), **body_of(request, PictureInput)}
-        with given["file"] as upload:  # Django closes the files of a form by itself, but not a file sent as the body.
+        fields = {**query_of(request, AltQuery), **body_of(request, PictureInput)}
+        with fields["file"] as upload:  # Django closes the files of a form by itself, but not a file sent as the body.
             picture = adding.picture_add(_owner(request), upload, request.headers.get(IDEMPOTENCY_HEADER))
-        found = PictureOutput(picture, context={"alt": given.get("alt")}).data
-        return Response(found, status.HTTP_201_CREATED, headers={"Location": f"/v1/pictures/{picture.id}"})
+        output = PictureOutput(picture, context={"alt": fields.get("alt")}).data
+        return Response(output, status.HTTP_201_CREATED, headers={"Location": f"/v1/pictures/{picture.id}"})
 
 
 class PictureView(APIView):
@@ -183,13 +183,13 @@ class FilesView(UploadView):
         It is stored unchanged, and removed after two days unless a text of its owner links it.
         """
         receiving.require_whole(request)
-        given = {**query_of(request, NameQuery), **body_of(request, FileInput)}
-        with given["file"] as upload:
-            if "name" not in given and not request.content_type.startswith("multipart/"):
+        fields = {**query_of(request, NameQuery), **body_of(request, FileInput)}
+        with fields["file"] as upload:
+            if "name" not in fields and not request.content_type.startswith("multipart/"):
                 raise BadInput("name", "a file that is sent as the body needs a name, such as ?name=minutes.pdf", "required")
-            name, key = given.get("name", upload.name), request.headers.get(IDEMPOTENCY_HEADER)
-            added = adding.attachment_add(_owner(request), upload, name, key)
-        return Response(FileOutput(added).data, status.HTTP_201_CREATED, headers={"Location": f"/v1/files/{added.id}"})
+            name, key = fields.get("name", upload.name), request.headers.get(IDEMPOTENCY_HEADER)
+            attachment = adding.attachment_add(_owner(request), upload, name, key)
+        return Response(FileOutput(attachment).data, status.HTTP_201_CREATED, headers={"Location": f"/v1/files/{attachment.id}"})
 
 
 class FileView(APIView):
@@ -209,10 +209,11 @@ class FileView(APIView):
 
 
 def _list(request: Request, kind: Q) -> dict[str, Any]:
+    """Return `items`, `next_cursor` and the quota. One extra row is fetched, to tell whether another page follows."""
     owner, query = _owner(request), query_of(request, PictureQuery)
-    found = Picture.objects.filter(kind, owner=owner, id__gt=query["cursor"] or "").order_by("id")[: query["page_size"] + 1]
-    items = listed(*page(list(found), query["page_size"], lambda picture: picture.id))
-    return items | {"used_bytes": adding.used_bytes(owner), "quota_bytes": adding.quota_bytes()}
+    rows = Picture.objects.filter(kind, owner=owner, id__gt=query["cursor"] or "").order_by("id")[: query["page_size"] + 1]
+    body = listed(*page(list(rows), query["page_size"], lambda picture: picture.id))
+    return body | {"used_bytes": adding.used_bytes(owner), "quota_bytes": adding.quota_bytes()}
 
 
 def _owner(request: Request) -> User:

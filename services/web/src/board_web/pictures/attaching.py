@@ -17,13 +17,14 @@ from board_web.pictures.refusals import NotTaken
 FILES, ATTACHMENTS, ALT = "pictures", "files", "picture_alt"  # The form's field names. FILES is the input for pictures.
 FILES_MAX = 20
 NAME_SHOWN = 60  # The most characters of a file name in an error message.
-# These only select the error message. A picture is recognized by its content.
+# A picture is recognized by its content. These extensions only decide which error an unrecognized file gets.
 PICTURE_EXTENSIONS = ("jpg", "jpeg", "png", "webp", "gif", "heic", "heif", "avif", "bmp", "svg", "tif", "tiff")
 
 
 def attach(request: HttpRequest, user: User, form: Form) -> None:
     """Store the request's files and append their Markdown to the text, or add form errors. Call it before `is_valid`."""
-    uploads, added, problems = request.FILES.getlist(FILES) + request.FILES.getlist(ATTACHMENTS), [], []
+    uploads = request.FILES.getlist(FILES) + request.FILES.getlist(ATTACHMENTS)
+    links, problems = [], []
     try:
         receiving.require_whole(request)  # Fails if the upload middleware has rejected and truncated the body.
     except NotTaken as refusal:
@@ -34,14 +35,14 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
         try:
             # The CSRF token differs for each rendered form, so it serves as the idempotency key.
             picture = upload_add(user, upload, request.POST.get("csrfmiddlewaretoken"))
-            added.append(picture.address.markdown(picture.name or alt_of(request)))
+            links.append(picture.address.markdown(picture.name or alt_of(request)))
         except NotTaken as refusal:
             problems.append(f"{file_names.clean(upload.name or '')[:NAME_SHOWN]}: {refusal.problem}")
-    if added:
-        typed = request.POST.copy()
-        typed["content"] = "\n\n".join(filter(None, [request.POST.get("content", "").rstrip(), *added]))
-        # Update the request too, because error pages give its text back to the author.
-        form.data = request.POST = typed  # type: ignore[assignment] # the stubs know it as immutable
+    if links:
+        form_data = request.POST.copy()
+        form_data["content"] = "\n\n".join(filter(None, [request.POST.get("content", "").rstrip(), *links]))
+        # Update the request too, because error pages show the author the text in `request.POST`.
+        form.data = request.POST = form_data  # type: ignore[assignment] # the stubs know it as immutable
         if not problems:  # Remove the stored files from the request, so that an error page does not report them as lost.
             request.FILES.pop(FILES, None)
             request.FILES.pop(ATTACHMENTS, None)

@@ -23,7 +23,7 @@ from board_web.picture_sizes import Size
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
 QUALITY = 85
-# A PNG larger than the free bytes plus this much per pixel is probably a photo, not a drawing, and is a tenth as large as WebP.
+# A PNG above DRAWING_BYTES_FREE plus this much per pixel is probably a photo. It is stored as WebP, at a tenth of the size.
 DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
 ANIMATION_PIXELS_KEPT = 60_000_000  # The limit on all frames together, which are in memory at once.
 FRAME_MS = 100  # Browsers show a frame without a duration for this long.
@@ -52,11 +52,10 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
     if kind == "AVIF":
         from PIL import AvifImagePlugin  # noqa: PLC0415 - other formats do not need its libraries
 
-        # A thread for each core would exhaust the address space on a large machine.
-        AvifImagePlugin.DEFAULT_MAX_THREADS = 1
+        AvifImagePlugin.DEFAULT_MAX_THREADS = 1  # A thread for each core would exhaust the address space on a large machine.
     image: Image.Image = Image.open(source, formats=[kind])
     _check_pixels(image.size, picture_sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else picture_sizes.MEGAPIXELS_MAX)
-    # The further pictures in a JPEG (MPO) are previews, depth maps and gain maps.
+    # A JPEG with several frames (MPO) is no animation: the extra frames are previews, depth maps and gain maps.
     if kind != "JPEG" and getattr(image, "is_animated", False):
         return _write_animation(image, whole)
     try:
@@ -65,11 +64,12 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
         if kind != "JPEG":
             raise
         image = _read_unterminated_jpeg(source)
-    return _write_still(_upright(_pixels(image, picture_sizes.kept(image.size)), _orientation(image)), kind, whole, page)
+    pixels = _pixels(image, picture_sizes.kept(image.size))  # `kept` returns the size at which a picture is stored.
+    return _write_still(_upright(pixels, _orientation(image)), kind, whole, page)
 
 
 def _load(image: Image.Image) -> Image.Image:
-    # A JPEG is decoded at a half or a quarter of its size if that is close to the stored size.
+    # To save memory, `draft` decodes a JPEG at a half or a quarter of its size, if that is at least 90 % of the stored size.
     width, height = picture_sizes.kept(image.size)
     image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
     image.load()
@@ -105,7 +105,7 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
     heif = pillow_heif.open_heif(source, remove_stride=False)
     _check_pixels(heif.size, picture_sizes.PHOTO_MEGAPIXELS_MAX)
     data, stride, (width, height) = memoryview(heif.data), heif.stride, heif.size
-    factor = max(1, int(1.1 * width / picture_sizes.kept(heif.size)[0]))
+    factor = max(1, int(1.1 * width / picture_sizes.kept(heif.size)[0]))  # The result may be about 10 % under the stored width.
     image = Image.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
     for top in range(0, height, STRIP_ROWS * factor):
         size = width, min(STRIP_ROWS * factor, height - top)
@@ -126,18 +126,17 @@ def _pixels(image: Image.Image, size: Size) -> Image.Image:
     colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
     if alpha is not None and alpha.getextrema() != (255, 255):
         colours.putalpha(alpha)
-    # Encoders would write the comment and the profile that they find there.
-    colours.info = {}
+    colours.info = {}  # Encoders would otherwise write the comment and the colour profile in `info` to the file.
     return colours
 
 
 def _eight_bits(image: Image.Image) -> Image.Image:
     """Convert to an 8-bit mode that can be resized. Pillow's own conversion of 16 bits turns all but the darkest grey white."""
     if image.mode.startswith("I"):  # 16-bit or 32-bit grey.
-        wide, clear = image.convert("I"), image.info.get("transparency")
-        grey = wide.point([value >> 8 for value in range(1 << 16)], "L")
-        if clear is not None:
-            grey.putalpha(wide.point([255 * (value != clear) for value in range(1 << 16)], "L"))
+        wide_image, transparent_value = image.convert("I"), image.info.get("transparency")
+        grey = wide_image.point([value >> 8 for value in range(1 << 16)], "L")
+        if transparent_value is not None:
+            grey.putalpha(wide_image.point([255 * (value != transparent_value) for value in range(1 << 16)], "L"))
         return grey
     if image.has_transparency_data:
         return image if image.mode in ("LA", "RGBA") else image.convert("RGBA")
@@ -167,43 +166,46 @@ def _upright(image: Image.Image, orientation: Any) -> Image.Image:
 
 def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
     """Write photos as JPEG, drawings and screenshots as PNG to keep their edges sharp, and everything else as WebP."""
-    # `compact` is the format for small files: WebP, unless the picture exceeds its longest side. `name` is the chosen format.
-    compact = "WEBP" if max(image.size) <= picture_sizes.KEPT_SIDE else "PNG" if image.mode == "RGBA" else "JPEG"
-    name = "PNG" if kind in ("PNG", "GIF", "BMP") else compact if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
-    encoded = _encoded(image, name)
-    if name == "PNG" != compact and len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size):
-        name, encoded = compact, _encoded(image, compact)
+    fallback = "PNG" if image.mode == "RGBA" else "JPEG"  # For a picture with a side that is too long for WebP.
+    compact_format = "WEBP" if max(image.size) <= picture_sizes.KEPT_SIDE else fallback
+    output_format = compact_format if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
+    if kind in ("PNG", "GIF", "BMP"):
+        output_format = "PNG"
+    encoded = _encoded(image, output_format)
+    is_too_large_for_drawing = len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size)
+    if output_format == "PNG" and compact_format != "PNG" and is_too_large_for_drawing:
+        output_format, encoded = compact_format, _encoded(image, compact_format)
     whole.write(encoded)
     if (size := picture_sizes.for_page(image.size)) != image.size:
-        page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), name))
-    return {"size": image.size, "ending": ENDINGS[name]}
+        page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), output_format))
+    return {"size": image.size, "ending": ENDINGS[output_format]}
 
 
 def _encoded(image: Image.Image, name: str) -> bytes:
     file = io.BytesIO()
-    image.save(file, name, quality=QUALITY, method=2)
+    image.save(file, name, quality=QUALITY, method=2)  # `method` is WebP's effort, from 0 (fast) to 6.
     return file.getvalue()
 
 
 def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
     """Write an animation as one WebP file that is small enough for a page."""
     count: int = getattr(image, "n_frames", 1)
-    # A GIF without a loop count is played once.
-    loop, orientation = image.info.get("loop", 1), _orientation(image)
+    loop = image.info.get("loop", 1)  # A GIF without a loop count is played once.
+    orientation = _orientation(image)
     # Orientations 5 to 8 swap width and height, so there the page's width limits the height.
     width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else picture_sizes.PAGE_WIDTH
     size = picture_sizes.fit(image.size, min(picture_sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
-    # An animated PNG may begin with a picture for programs that cannot animate.
-    first = int(bool(image.info.get("default_image")))
+    # An animated PNG may begin with a still picture for programs that cannot animate. That frame is skipped.
+    first_index = int(bool(image.info.get("default_image")))
     frames, durations = [], []
     for frame in ImageSequence.Iterator(image):
-        # A later frame of a GIF may be larger than the first.
+        # The limit is checked for each frame, because a later frame of a GIF may be larger than the first.
         if count > picture_sizes.FRAMES_MAX or count * math.prod(frame.size) > picture_sizes.ANIMATION_MEGAPIXELS_MAX * 10**6:
             raise Refused("too_long")
         frames.append(_upright(_pixels(frame, size), orientation))
         durations.append(round(frame.info.get("duration", 0)) or FRAME_MS)
-    options = {"duration": durations[first:], "loop": min(loop, 0xFFFF), "quality": QUALITY, "method": 2}
-    frames[first].save(whole, "WEBP", save_all=True, append_images=frames[first + 1 :], **options)
+    options = {"duration": durations[first_index:], "loop": min(loop, 0xFFFF), "quality": QUALITY, "method": 2}
+    frames[first_index].save(whole, "WEBP", save_all=True, append_images=frames[first_index + 1 :], **options)
     return {"size": frames[0].size, "ending": ENDINGS["WEBP"]}
 
 
@@ -212,12 +214,11 @@ def _restrain() -> None:
     os.nice(5)
     with suppress(OSError):
         Path("/proc/self/oom_score_adj").write_text("1000", encoding="ascii")
-    for name, most in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
+    for name, limit in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
         with suppress(ValueError):  # the operator's limit is lower
-            resource.setrlimit(name, (most, most))
-    # Pillow's own limit is below what phones produce. `_check_pixels` applies ours.
-    Image.MAX_IMAGE_PIXELS = None
-    # Drawing programs keep their whole document in one text chunk. The bound on all chunks together remains.
+            resource.setrlimit(name, (limit, limit))
+    Image.MAX_IMAGE_PIXELS = None  # Pillow's own limit is below what phones produce. `_check_pixels` applies ours.
+    # Raise the limit on one PNG text chunk to the limit on all of them, as drawing programs keep their whole document in one.
     PngImagePlugin.MAX_TEXT_CHUNK = PngImagePlugin.MAX_TEXT_MEMORY
 
 

@@ -14,8 +14,7 @@ from django.http.multipartparser import MultiPartParser
 
 from board_web.pictures import file_names
 
-# Uploads leave this much disk space to the brokers and the databases.
-FREE_BYTES_MIN = 256 << 20
+FREE_BYTES_MIN = 256 << 20  # Uploads leave this much disk space to the brokers and the databases.
 
 
 class _NameKeepingParser(MultiPartParser):

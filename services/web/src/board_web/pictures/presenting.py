@@ -22,27 +22,27 @@ SYMBOLS = {
     **dict.fromkeys(("ppt", "pptx", "odp"), "c1 icon-presentation"),
 }
 OTHER_SYMBOL = "c5 icon-file-text"
-# Groups are not repeated possessively, which Python before 3.11.5 gets wrong (gh-106052).
+# Any HTML attributes. `++` and `*+` never backtrack. Groups use a plain `*`, as Python before 3.11.5 has a bug (gh-106052).
 _ATTRIBUTES = r'(?: [a-z]++="[^"]*+")*'
 _PICTURE = re.compile(rf'<a href="{PREFIX}[^"]++"{_ATTRIBUTES}><img{_ATTRIBUTES}></a>')  # A link around one image.
 # A link to an attachment. The groups are its path, id, extension and name.
 _FILE = re.compile(rf'<a href="({FILE_PREFIX}({ID})\.([a-z]++))"{_ATTRIBUTES}>([^<]++)</a>')
 _BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*'  # White space, line breaks and paragraph boundaries.
 _GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})+(?:<br>)?")  # Two or more in a row.
-_LINE_START = r'(?:(?<=<p>)|(?<=<p dir="ltr">)|(?<=<p dir="rtl">)|(?<=<br>\n))'
+_LINE_START = r'(?:(?<=<p>)|(?<=<p dir="ltr">)|(?<=<p dir="rtl">)|(?<=<br>\n))'  # Just after a <p> or a <br>.
 # One or more attachment links that have their lines to themselves.
 _LINES_OF_FILES = re.compile(rf"{_LINE_START}{_FILE.pattern}(?:{_BETWEEN}{_FILE.pattern})*(?:<br>|(?=</p>))")
 
 
 def with_galleries_and_cards(html: SafeString) -> SafeString:
     """Return rendered texts with galleries and cards. Only a text with attachments costs a query."""
-    shown: str = html
-    if FILE_PREFIX in shown and (ids := [found[2] for found in _FILE.finditer(shown)]):
+    result: str = html
+    if FILE_PREFIX in result and (ids := [file_id for _path, file_id, _ending, _name in _FILE.findall(result)]):
         sizes = dict(Picture.objects.filter(id__in=ids[:SIZES_MAX]).values_list("id", "stored_bytes"))
-        shown = _LINES_OF_FILES.sub(lambda run: _cards(run[0], sizes), shown)
-    if PREFIX in shown:
-        shown = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', shown)
-    return mark_safe(shown)  # noqa: S308 - safe HTML and literal tags
+        result = _LINES_OF_FILES.sub(lambda run: _cards(run[0], sizes), result)
+    if PREFIX in result:  # The beginning of every picture's URL path.
+        result = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', result)
+    return mark_safe(result)  # noqa: S308 - safe HTML and literal tags
 
 
 def _cards(links: str, sizes: dict[str, int]) -> str:

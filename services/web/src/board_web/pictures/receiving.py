@@ -1,8 +1,8 @@
 """ASGI middleware that receives uploads, the only requests that may exceed 1 MiB, into temporary files and queues them.
 
-A rejected upload is answered without waiting for its end. Django still renders the response: it gets the beginning of the body,
-and the error code in the WSGI environment under the key CUT. A form's text fields precede its files, so they are in that
-beginning, and the response can give the text back and explain the error in the user's language.
+A rejected upload is answered without waiting for its end. Django still renders the response: it gets the first MiB of the body
+(`beginning`), and the error code in the WSGI environment under the key CUT. A form's text fields precede its files, so they are
+in that beginning, and the response can give the text back and explain the error in the user's language.
 """
 
 import asyncio
@@ -33,12 +33,10 @@ from board_web.ui.errors import API, CUT
 
 # The routes that accept uploads. In them, /b/ is a board, /a/ a post and /c/ a comment.
 PATHS = re.compile(r"/v1/(pictures|files)|/pictures|/settings/profile|/mod/site|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
-# A file input in which nothing was chosen is sent with an empty name.
-_FILE_PART = re.compile(rb'; filename="[^"]')
-# Room for the longest text and the other fields of a form.
-BEGINNING_BYTES = 1 << 20
+_FILE_PART = re.compile(rb'; filename="[^"]')  # Matches a chosen file. An unused file input is sent with an empty name.
+BEGINNING_BYTES = 1 << 20  # Room for the longest text and the other fields of a form.
 REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES
-# The slowest allowed upload rate, that of a weak mobile connection. Each such number of bytes extends the deadline by 1 s.
+# The slowest allowed upload rate, that of a weak mobile connection. Received bytes extend the deadline at this rate.
 BYTES_PER_SECOND_MIN = 16_000
 # This much of a rejected body is read and discarded, because a browser shows no response before it has sent everything.
 DROPPED_BYTES_MAX = 10 * picture_sizes.BYTES_MAX
@@ -55,16 +53,17 @@ class Uploads:
 
     def __init__(self, threads: RequestThreads) -> None:
         self._threads = threads
-        # Three concurrency limits, in total and for each member: on open connections, large temporary files, and request threads.
-        self._slots = Slots(total=200, each=40)
-        self._receiving = FairQueue(total=16, each=4)
-        self._processing = FairQueue(total=3, each=1)
+        # Concurrency limits, in total and for each member. `Slots` rejects a request at its limit, and `FairQueue` makes it wait.
+        self._slots = Slots(total=200, each=40)  # Open connections.
+        self._receiving = FairQueue(total=16, each=4)  # Large temporary files.
+        self._processing = FairQueue(total=3, each=1)  # Request threads.
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if not _may_have_pictures(scope):
             await self._threads(scope, receive, send)
             return
-        pieces, environ = _pieces(receive), environ_of(scope, b"")
+        pieces = _pieces(receive)
+        environ = environ_of(scope, b"")
         async with AsyncExitStack() as stack:
             try:
                 body = await self._receive(pieces, _declared_bytes(scope), environ, stack)
@@ -80,28 +79,30 @@ class Uploads:
             await _drop(pieces)  # Discard the rest of the request, and only then end the response.
             await send({"type": "http.response.body"})
 
-    async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: AsyncExitStack) -> IO[bytes]:
+    async def _receive(
+        self, pieces: AsyncIterator[bytes], declared_bytes: int, environ: Environ, stack: AsyncExitStack
+    ) -> IO[bytes]:
         """Return the whole body, or its beginning after setting CUT in `environ`. Raises TimeoutError or ConnectionError."""
         beginning = io.BytesIO()
         # An API client has no form text to preserve, so an oversized upload is rejected without reading anything.
-        if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
+        if declared_bytes > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
             environ[CUT] = "too_large"
             return beginning
         is_whole = await _copy(pieces, beginning, BEGINNING_BYTES)
         if is_whole and not environ["PATH_INFO"].startswith(API) and not _FILE_PART.search(beginning.getvalue()):
             return beginning  # A small form without files is not an upload, and need not queue.
         try:
-            if declared > REQUEST_BYTES_MAX:
+            if declared_bytes > REQUEST_BYTES_MAX:
                 raise NotTaken("too_large")
             sender = await self._threads.in_thread(_sender, environ)
             return await self._queue(sender, beginning, None if is_whole else pieces, stack)
         except NotTaken as refusal:
-            # A guest's small request goes to the view, because its form may include a name and a password.
+            # A guest's small request goes to the view unrejected, because its form may include a name and a password to log in.
             if not (is_whole and refusal.code == "logged_out"):
                 environ[CUT] = refusal.code
-        except (TimeoutError, ConnectionError):
+        except (TimeoutError, ConnectionError):  # Subclasses of OSError, which the caller handles.
             raise
-        except (OSError, Error):
+        except (OSError, Error):  # The disk or the database has failed.
             environ[CUT] = "not_stored"
         return beginning
 
@@ -113,7 +114,7 @@ class Uploads:
         file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
         size = file.write(beginning.getvalue())
         file.flush()
-        # A waiting request keeps its beginning on the disk. It is read back for the page that explains a refusal.
+        # Free the memory while the request waits. After a refusal, `beginning` is refilled from the file, for the error page.
         beginning.truncate(beginning.seek(0))
         try:
             if rest is not None:
@@ -144,8 +145,9 @@ def _sender(environ: Environ) -> int:
     """Return the member's id, by token or session. Raises NotTaken for a guest, who gets no disk space."""
     request = WSGIRequest(dict(environ))
     with suppress(AuthenticationFailed):
-        if (found := TokenAuthentication().authenticate(Request(request))) is not None:
-            return found[0].id
+        if (authentication := TokenAuthentication().authenticate(Request(request))) is not None:
+            caller, _token = authentication
+            return caller.id
     session = import_module(settings.SESSION_ENGINE).SessionStore(request.COOKIES.get(settings.SESSION_COOKIE_NAME))
     close_old_connections()
     if SESSION_KEY not in session:
@@ -166,15 +168,14 @@ async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
         deadline += len(piece) / BYTES_PER_SECOND_MIN
         paused_at = loop.time()
         yield piece
-        # The time in a queue does not count against the client.
-        deadline += loop.time() - paused_at
+        deadline += loop.time() - paused_at  # The time in a queue does not count against the client.
 
 
-async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> bool:
-    """Copy the body to the file. Return False, and stop, once the file has more than `most` bytes."""
+async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], bytes_max: int) -> bool:
+    """Copy the body to the file. Return False, and stop, once the file has more than `bytes_max` bytes."""
     async for piece in pieces:
         file.write(piece)
-        if file.tell() > most:
+        if file.tell() > bytes_max:
             return False
     return True
 

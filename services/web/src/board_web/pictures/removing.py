@@ -1,8 +1,9 @@
 """Removes pictures that no text (post or comment) of their owner uses, and stray files, which have no `Picture` row.
 
-It runs hourly in the worker, and in each purge, the job that erases deleted content from all files. Invariant: when a text is
-reported to staff, its pictures' files stay as evidence (`ReportedPicture`) until the report's copy is erased, even without their
-row. The functions raise OSError if the storage fails, and Refused or Unavailable if the article or comment service does.
+It runs hourly in the worker, and in each purge, the job that erases deleted content from all files. A report to staff keeps a
+copy of the reported text. Until that copy is erased, its pictures' files stay as evidence (`ReportedPicture`), even without a
+`Picture` row. `Picture.seen_at` is when a text last used the picture, or None for a draft. A file is stored as
+`pictures/<owner id>/<picture id>…`. A failing storage raises OSError, and a failing service Refused or Unavailable.
 """
 
 import threading
@@ -48,12 +49,12 @@ def remove_unused(owner: User, *, at_once: bool = False) -> None:
     """Remove the owner's unused pictures. With `at_once`, those that were once posted get no grace period."""
     # Read the pictures before the texts, so that a picture posted in between still counts as a draft.
     pictures = list(Picture.objects.filter(owner=owner))
-    used = uses.ids_used_by(owner)
-    uses.note_seen(owner, used & {picture.id for picture in pictures})
-    due = [picture for picture in pictures if picture.id not in used and _is_due(picture, at_once=at_once)]
-    if due:
-        _require_whole_databases()
-    for picture in due:
+    used_ids = uses.ids_used_by(owner)
+    uses.note_seen(owner, used_ids & {picture.id for picture in pictures})
+    removable = [picture for picture in pictures if picture.id not in used_ids and _is_due(picture, at_once=at_once)]
+    if removable:
+        _require_intact_databases()
+    for picture in removable:
         remove(picture)
 
 
@@ -61,9 +62,9 @@ def _is_due(picture: Picture, *, at_once: bool) -> bool:
     return (at_once and picture.seen_at is not None) or (picture.seen_at or picture.created_at) < now() - UNUSED_RETENTION
 
 
-def _require_whole_databases() -> None:
+def _require_intact_databases() -> None:
     """Raise Unavailable if a service may have lost its database, because all pictures would then seem unused."""
-    for kind in uses.KINDS:
+    for kind in uses.KINDS:  # The article service and the comment service.
         state = board.outbox(uses.service_url(kind)).get("log")  # How that service's database compares with its Kafka log.
         if state in (Fault.LOST_DATABASE, Fault.OLDER_DATABASE, NOT_EXAMINED):
             raise Unavailable(f"the database of {kind} may be incomplete ({state}), so no picture is removed")
@@ -73,7 +74,7 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
     """Delete a user's files, except those of `kept` and of reported pictures. With `before`, delete only older ones."""
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
-    for name in listed(default_storage, directory)[1]:
+    for name in listed(default_storage, directory)[1]:  # Like `Storage.listdir`, `listed` returns (directories, files).
         path = f"{directory}/{name}"
         with suppress(FileNotFoundError):
             if name[:ID_LENGTH] not in kept and (before is None or default_storage.get_modified_time(path) < before):
@@ -81,22 +82,22 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
 
 
 def remove_released(owner_id: int, picture_ids: set[str]) -> None:
-    """Delete the files of these pictures, which a report no longer retains, if the pictures were deleted meanwhile."""
+    """A report no longer needs these pictures: delete the files of those that have neither a row nor another report."""
     directory = f"{DIRECTORY}/{owner_id}"
-    kept = {
+    kept_ids = {
         *Picture.objects.filter(id__in=picture_ids).values_list("id", flat=True),
         *ReportedPicture.objects.filter(picture_id__in=picture_ids).values_list("picture_id", flat=True),
     }
-    gone = picture_ids - kept
+    deleted_ids = picture_ids - kept_ids
     for name in listed(default_storage, directory)[1]:
-        if name[:ID_LENGTH] in gone:  # A file's name begins with its picture's id.
+        if name[:ID_LENGTH] in deleted_ids:
             default_storage.delete(f"{directory}/{name}")
 
 
 def _remove_strays() -> None:
     """Delete the stray files that a crash leaves. Those of unknown users stay, because the accounts' database may be lost."""
     for owner_id in (int(name) for name in listed(default_storage, DIRECTORY)[0] if name.isdecimal()):
-        if _is_known(owner_id):
+        if _is_known_owner(owner_id):
             kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
             remove_files_of(owner_id, kept=kept, before=now() - STRAY_RETENTION)
 
@@ -104,8 +105,8 @@ def _remove_strays() -> None:
 def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:
     """Remove the unused pictures of all users, and then the files without a row."""
     # Without `at_once`, skip the owners all of whose pictures were recently seen in a text (`seen_at`).
-    unsure = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
-    for owner in User.objects.filter(id__in=Picture.objects.filter(unsure).values("owner_id")):
+    may_be_unused = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
+    for owner in User.objects.filter(id__in=Picture.objects.filter(may_be_unused).values("owner_id")):
         if stop is not None and stop.is_set():
             return
         remove_unused(owner, at_once=at_once)
@@ -120,12 +121,12 @@ def erase_unused(began: datetime) -> None:
         raise NotErased(f"the pictures of deleted texts were not removed: {error}") from error
     for name in filter(_is_stray, hidden(default_storage, DIRECTORY)):  # Old versions that a versioned S3 bucket keeps.
         default_storage.delete(name)
-    # A failed deletion leaves a stray file, which the sweep spares while it is young. The purge must not report success then.
-    known = set(Picture.objects.values_list("id", flat=True))
+    # The sweep spares young stray files, but one from before the purge `began` may be deleted content, so the purge must fail.
+    picture_ids = set(Picture.objects.values_list("id", flat=True))
     for name in walk(default_storage, [DIRECTORY]):
         with suppress(FileNotFoundError):
             if (
-                name.rpartition("/")[2][:ID_LENGTH] not in known
+                name.rpartition("/")[2][:ID_LENGTH] not in picture_ids
                 and _is_stray(name)
                 and default_storage.get_modified_time(name) < began
             ):
@@ -133,15 +134,15 @@ def erase_unused(began: datetime) -> None:
 
 
 def _is_stray(name: str) -> bool:
-    """Return whether a file belongs to an existing or deleted account (`Departure`), but to no picture or report."""
+    """Return whether a file belongs to an account, existing or deleted (a `Departure` row), but to no picture or report."""
     _, owner_id, file = name.split("/")
     picture_id = file[:ID_LENGTH]
     if Picture.objects.filter(id=picture_id).exists() or ReportedPicture.objects.filter(picture_id=picture_id).exists():
         return False
-    return _is_known(int(owner_id))
+    return _is_known_owner(int(owner_id))
 
 
-def _is_known(owner_id: int) -> bool:
+def _is_known_owner(owner_id: int) -> bool:
     return User.objects.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists()
 
 

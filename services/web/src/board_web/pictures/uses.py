@@ -1,7 +1,8 @@
 """Decides who may see a picture, by asking the article and comment services which texts (posts and comments) use it.
 
 Invariant: only the texts of the picture's owner count. A link by anybody else neither publishes it nor keeps it from deletion.
-A text's `kind` names its service, whose HTTP client is `board`. `Picture.seen_at` is None until a text has used the picture.
+A text's `kind` is "articles" (posts) or "comments", and `board` is the HTTP client of both services. `Picture.seen_at` is when
+a text was last seen to use the picture, or None if it was never posted.
 """
 
 import threading
@@ -25,27 +26,24 @@ from board_web.pictures.models import Picture
 
 ARTICLES, COMMENTS = KINDS = ("articles", "comments")
 PAGE_SIZE = 25
-# `Visibility` looks up at most this many files of other members for one page. Each takes up to four requests.
-LOOKUPS_MAX = 10
-# `Picture.seen_at` is updated at most this often, to save writes.
-SEEN_PRECISION = timedelta(days=1)
+LOOKUPS_MAX = 10  # `Visibility` looks up at most this many files of other members for one page. Each takes up to four requests.
+SEEN_PRECISION = timedelta(days=1)  # `Picture.seen_at` is updated at most this often, to save writes.
 # Maps a picture's id to the kind and id of a text that recently showed it. Checking that text first saves the search.
 _shown_in = LRUCache[str, tuple[str, int]](4096)
 _lock = threading.Lock()
 
 
 def may_see(picture: Picture, reader: User | None) -> bool:
-    """Allow those who may read a text of the owner that uses the picture, and the owner until it is posted.
+    """Return whether the reader may read a text in which the owner uses the picture. An unposted one is for its owner alone.
 
-    Raises Unavailable if a service that is down could have allowed it.
+    Raises Unavailable if no such text was found, but one of the services did not answer.
     """
     with _lock:
-        known = _shown_in.get(picture.id)
+        cached_kind, cached_id = _shown_in.get(picture.id, (None, 0))
     failure = None
-    # The service of the cached text is asked first.
-    for kind in sorted(KINDS, key=lambda candidate: known is not None and known[0] != candidate):
+    for kind in sorted(KINDS, key=lambda candidate: candidate != cached_kind):  # The cached text's service is asked first.
         try:
-            if known is not None and known[0] == kind and _shows(*known, picture, reader):
+            if kind == cached_kind and _shows(kind, cached_id, picture, reader):
                 return True
             if _search(kind, picture, reader):
                 return True
@@ -60,10 +58,10 @@ def may_see(picture: Picture, reader: User | None) -> bool:
 
 def _search(kind: str, picture: Picture, reader: User | None) -> bool:
     """Return whether the reader may read one of the owner's newest texts of this kind that use the picture."""
-    found = next(_pages(kind, picture.owner, picture.id))
-    if found and picture.seen_at is None:
+    texts = next(_pages(kind, picture.owner, picture.id))
+    if texts and picture.seen_at is None:
         note_seen(picture.owner, {picture.id})
-    for text in found:
+    for text in texts:
         if _shows(kind, int(text["id"]), picture, reader):
             with _lock:
                 _shown_in[picture.id] = kind, int(text["id"])
@@ -81,7 +79,7 @@ def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bo
 
 
 class Visibility:
-    """Finds the links in a text of `writer` that readers could not open, to warn the writer. `scope` is what readers may read."""
+    """Finds links to uploads that a text's readers could not open, to warn its `writer`. `scope` has the readers' boards."""
 
     def __init__(self, writer: User, scope: Scope) -> None:
         self._writer, self._scope, self._lookups = writer, scope, 0
@@ -89,9 +87,9 @@ class Visibility:
 
     def closed_among(self, addresses: Collection[picture_addresses.Address]) -> list[picture_addresses.Address]:
         """Return the addresses at which those readers would get 404. Raises Refused or Unavailable if a service fails."""
-        stored = Picture.objects.select_related("owner").filter(id__in=[address.id for address in addresses])
-        found = {picture.address: picture for picture in stored}
-        return [address for address in addresses if address not in found or not self._may_open(found[address])]
+        pictures = Picture.objects.select_related("owner").filter(id__in=[address.id for address in addresses])
+        by_address = {picture.address: picture for picture in pictures}
+        return [address for address in addresses if address not in by_address or not self._may_open(by_address[address])]
 
     def _may_open(self, picture: Picture) -> bool:
         if picture.owner_id == self._writer.id:
@@ -100,22 +98,22 @@ class Visibility:
         if key not in self._is_open and self._lookups < LOOKUPS_MAX:
             self._lookups += 1
             self._is_open[key] = False
-            # One text often has a whole album, which then needs no further look-ups.
+            # Mark every picture in each text as open, so that the rest of an album needs no look-up.
             for content in self._readable_texts(picture):
                 self._is_open |= {(picture.owner_id, picture_id): True for picture_id in ids_in(content)}
                 if self._is_open[key]:
                     break
-        # Beyond the limit of look-ups, a needless warning is better than a dead link.
+        # After LOOKUPS_MAX, an unchecked picture counts as closed: a needless warning is better than a dead link.
         return self._is_open.get(key, False)
 
     def _readable_texts(self, picture: Picture) -> Iterator[str]:
         """Yield the content of the owner's newest texts that use the picture, if they are on a board in the readers' scope."""
         for kind in KINDS:
             texts = [text for text in next(_pages(kind, picture.owner, picture.id)) if not text.get("hidden_reason")]
-            post_ids = [str(text.get("article_id", text["id"])) for text in texts]
+            post_ids = [str(text.get("article_id", text["id"])) for text in texts]  # A comment's post, or the post itself.
             posts = board.article_states(sorted(set(post_ids))) if texts else []
-            readable = {post["id"] for post in posts if self._scope.may_read_board(post["board_id"])}
-            yield from (text["content"] for text, post_id in zip(texts, post_ids, strict=True) if post_id in readable)
+            readable_ids = {post["id"] for post in posts if self._scope.may_read_board(post["board_id"])}
+            yield from (text["content"] for text, post_id in zip(texts, post_ids, strict=True) if post_id in readable_ids)
 
 
 def ids_in(text: str) -> set[str]:
@@ -134,13 +132,16 @@ def service_url(kind: str) -> str:
 
 
 def _pages(kind: str, owner: User, containing: str) -> Iterator[list[Article | Comment]]:
+    """Yield pages of the owner's texts with this substring. The request is made as the owner, so it finds hidden ones too."""
     query = {"containing": containing, "page_size": PAGE_SIZE, "scope": "all" if kind == COMMENTS else None}
     return pages_of(owner, f"{service_url(kind)}/v1/writers/{owner.id}/{kind}", query)
 
 
 def note_seen(owner: User, picture_ids: set[str]) -> None:
     """Record that these pictures are used in a text of this user. Pictures of other users are ignored."""
-    due = Picture.objects.filter(Q(seen_at=None) | Q(seen_at__lt=now() - SEEN_PRECISION), owner=owner, id__in=picture_ids)
-    if due.exists():
+    outdated_rows = Picture.objects.filter(
+        Q(seen_at=None) | Q(seen_at__lt=now() - SEEN_PRECISION), owner=owner, id__in=picture_ids
+    )
+    if outdated_rows.exists():
         with write_lock():
-            due.update(seen_at=now())
+            outdated_rows.update(seen_at=now())

@@ -38,12 +38,10 @@ VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
 # Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
 PAGE_THREADS = 8
 BACKLOG = 512
-# A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
-GONE_MS = 60_000
+GONE_MS = 60_000  # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 STOP_TIMEOUT_SECONDS = 6
 TICK_SECONDS = 1.0  # How often the Date header is refreshed.
-# Matches static files with a content hash in their name, which browsers may cache forever.
-HASHED_NAME = r"\.[0-9a-f]{12}\."
+HASHED_NAME = r"\.[0-9a-f]{12}\."  # Matches static files with a content hash in their name, which browsers may cache forever.
 
 
 class _Server(uvicorn.Server):
@@ -94,8 +92,7 @@ def serve(host: str, port: int) -> None:
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
-        # Accepted connections inherit this option.
-        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, GONE_MS)
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, GONE_MS)  # Accepted connections inherit this option.
 
     def end(number: int, frame: FrameType | None) -> None:
         raise SystemExit(0)

@@ -23,10 +23,8 @@ from board_web.staff.health_findings import Finding, State
 
 KEY_PREFIX = "board:note:"
 TIMEOUT_SECONDS = 1.0
-# Two days allow a nightly backup to fail once. The message mentions this duration.
-BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600
-# A disk is nearly full when the free space is below both 10 % and 5 GiB.
-FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30
+BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600  # Two days allow a nightly backup to fail once. The message mentions this duration.
+FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30  # A disk is nearly full when the free space is below both 10 % and 5 GiB.
 
 
 def _read(name: str, *fields: str) -> list[Any] | None:
@@ -88,8 +86,7 @@ def purge() -> Finding:
 def disk() -> Finding:
     elsewhere = _("Check the disks with the tools of your hosting provider.")
     try:
-        # An empty path names no directory, so it fails too.
-        usage = shutil.disk_usage(settings.DATA_DIRECTORY)
+        usage = shutil.disk_usage(settings.DATA_DIRECTORY)  # An empty path names no directory, so it fails too.
     except OSError:
         return Finding(State.UNKNOWN, _("The free space cannot be measured from here."), elsewhere)
     text = _("%(free)s of %(total)s are free.") % {"free": filesizeformat(usage.free), "total": filesizeformat(usage.total)}

@@ -27,8 +27,7 @@ from board_web.staff.health_findings import Finding, State
 
 T = TypeVar("T")
 DEADLINE_SECONDS = 3.0
-# An event is normally sent within a second, and a leader change takes a few more.
-UNSENT_MAX = timedelta(minutes=1)
+UNSENT_MAX = timedelta(minutes=1)  # An event is normally sent within a second, and a leader change takes a few more.
 # Maps the setting with each service's URL to the name under which members know that service.
 SERVICES = {
     "ARTICLE_URL": gettext_lazy("Posts"),
@@ -41,23 +40,23 @@ SERVICES = {
 
 
 def parts() -> Finding:
-    ready = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in SERVICES}
+    """Return a finding that names the parts of the board that do not respond, in terms that members know."""
+    readiness = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in SERVICES}
     outboxes = [http.part(partial(board.outbox, url)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
-    valkey, sampled = http.part(check_valkey), http.part(_snapshot)
-    asked: list[Future[Any]] = [*ready.values(), *outboxes, valkey, sampled]
-    wait(asked, DEADLINE_SECONDS)
+    valkey, snapshot_future = http.part(check_valkey), http.part(_snapshot)
+    futures: list[Future[Any]] = [*readiness.values(), *outboxes, valkey, snapshot_future]
+    wait(futures, DEADLINE_SECONDS)
 
-    snapshot = _result(sampled)
-    silent = {name for name, future in ready.items() if _result(future) is None} | _without_workers(snapshot)
-    names = [str(label) for name, label in SERVICES.items() if name in silent]
+    snapshot = _result(snapshot_future)
+    silent_services = {name for name, future in readiness.items() if _result(future) is None} | _without_workers(snapshot)
+    names = [str(label) for name, label in SERVICES.items() if name in silent_services]
     if _result(valkey) != {}:  # `check_valkey` returns its problems, so an empty dict means that Valkey responds.
         names.append(_("Live updates"))
-    if snapshot is not None and not (
-        snapshot.cluster.alive and all(broker.alive for broker in snapshot.cluster.brokers.values())
-    ):
+    cluster = snapshot.cluster if snapshot is not None else None  # Kafka.
+    if cluster is not None and not (cluster.alive and all(broker.alive for broker in cluster.brokers.values())):
         names.append(_("Delivery of changes"))
     texts = [_("Not responding: %(parts)s.") % {"parts": ", ".join(names)}] if names else []
-    texts += _delivery_problems([found for future in outboxes if (found := _result(future)) is not None])
+    texts += _delivery_problems([outbox for future in outboxes if (outbox := _result(future)) is not None])
 
     advice = _("Reload this page in a minute. If it says the same, this command names the cause:")
     if texts:
@@ -74,10 +73,10 @@ def _result(future: Future[T]) -> T | None:
 
 
 def _snapshot() -> snapshots.Snapshot:
-    """Return the worker's latest view of the Kafka cluster. A first request may only wake its polling. Raises Unavailable."""
+    """Return the worker's sample of Kafka's state. Ask twice, as a request may only wake the sampling. Raises Unavailable."""
     with suppress(Unavailable):
-        if (first := snapshots.shown(HttpRequest())).is_current:
-            return first
+        if (snapshot := snapshots.shown(HttpRequest())).is_current:
+            return snapshot
     return snapshots.shown(HttpRequest())
 
 
@@ -91,9 +90,13 @@ def _without_workers(snapshot: snapshots.Snapshot | None) -> set[str]:
 
 
 def _delivery_problems(outboxes: list[Outbox]) -> list[str]:
-    oldest = [backlog.waiting().oldest_at, *(datetime.fromisoformat(at) for outbox in outboxes if (at := outbox["oldest_at"]))]
+    # The time of the oldest unsent event in this service's own outbox, and in those of the other services.
+    oldest_times = [
+        backlog.waiting().oldest_at,
+        *(datetime.fromisoformat(at) for outbox in outboxes if (at := outbox["oldest_at"])),
+    ]
     texts = []
-    if any(at is not None and timezone.now() - at > UNSENT_MAX for at in oldest):
+    if any(at is not None and timezone.now() - at > UNSENT_MAX for at in oldest_times):
         texts.append(_("New posts and other changes are saved, but have waited for over a minute to be shown everywhere."))
     # `log` tells whether a service's database agrees with its events in Kafka.
     if any(outbox.get("log", faults.AGREES) not in (faults.AGREES, faults.NOT_EXAMINED) for outbox in outboxes):

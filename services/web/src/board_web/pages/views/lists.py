@@ -1,8 +1,8 @@
 """Views for lists: the home page, a board, a user's posts and comments, and the popular posts of a day.
 
 Lists come from the read-view service, which lags behind writes. `OwnWrites` adds the visitor's recent changes from the session.
-`board` is the client of the other services; `part` runs one of its requests in a thread, and `part_or_none` waits for it and
-returns None if the service is down.
+The module `board` is the client of the other services, which call a post an "article". `part` starts one of its requests in a
+thread and returns a future; `part_or_none` waits for that future, and returns None if the service is down.
 """
 
 from collections.abc import Callable, Sequence
@@ -42,7 +42,7 @@ HOME_NEWEST_MAX = 100
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
-HIDDEN_AMONG = 50  # Authors are shown the hidden posts among this many of their newest.
+HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
 LIKE_POINTS, COMMENT_POINTS = 3, 2  # The weights that the popular service uses. A view is one point.
 NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
@@ -51,19 +51,22 @@ NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 @require_safe
 @cached_for_guests
 def home(request: HttpRequest) -> HttpResponse:
-    """Show the popular and newest posts. Later pages have only the posts after the cursor `before` with an id under `below`."""
+    """Show the popular and newest posts. `?before` is read-view's cursor, and `?below` the id of the last post already shown."""
     cursor, below = request.GET.get("before") or None, parse_id(request.GET.get("below", str(ID_MAX)))
     if below is None:
         raise Http404
-    is_first, blocked = cursor is None and below == ID_MAX, ids_blocked_by(user_of(request))
+    is_first = cursor is None and below == ID_MAX  # Only the first page has popular posts.
+    blocked = ids_blocked_by(user_of(request))
     size = HOME_NEWEST_MAX if blocked or below != ID_MAX else HOME_NEWEST
-    asked = part(board.popular) if is_first else None, part(lambda: board.articles(board_id=None, page_size=size, cursor=cursor))
-    popular, newest = part_or_none(asked[0]) if asked[0] is not None else [], part_or_none(asked[1])
+    popular_future = part(board.popular) if is_first else None
+    newest_future = part(lambda: board.articles(board_id=None, page_size=size, cursor=cursor))
+    popular = part_or_none(popular_future) if popular_future is not None else []
+    newest = part_or_none(newest_future)
     popular = _without(blocked, popular)[:HOME_POPULAR] if popular is not None else None
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
         items, older = _page_of_home(newest, cursor, below, blocked)
-        # The session also holds other users' posts that this member of staff has moderated.
+        # Filter again: the session of a member of staff also holds posts that they moderated, possibly by blocked users.
         items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
     _add_names_and_boards([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
@@ -76,25 +79,25 @@ def home(request: HttpRequest) -> HttpResponse:
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
         "items": items,
         "is_late": own.any_late(items or []),  # A post of the visitor's is taking unusually long to be listed.
-        "behind_seconds": _behind(newest) if newest is not None else 0,
+        "behind_seconds": _lag_seconds(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
 
 
 def _page_of_home(
-    found: ArticlePage, cursor: str | None, below: int, blocked: frozenset[str]
+    response: ArticlePage, cursor: str | None, below: int, blocked: frozenset[str]
 ) -> tuple[list[Article], str | None]:
-    """Return the posts to show and the URL of the next page. One large response can supply several pages."""
-    items = [item for item in _without(blocked, found["items"]) if int(item["id"]) < below]
+    """Return the posts to show and the URL of the next page. If posts are left over, that page fetches this response again."""
+    items = [item for item in _without(blocked, response["items"]) if int(item["id"]) < below]
     if len(items) > HOME_NEWEST:
-        place = ({"before": cursor} if cursor else {}) | {"below": items[HOME_NEWEST - 1]["id"]}
-    elif found["next_cursor"] is not None:
-        # So many posts may have arrived meanwhile that the visitor has already seen this whole response.
-        is_read = bool(found["items"]) and int(found["items"][-1]["id"]) > below
-        place = {"before": found["next_cursor"]} | ({"below": str(below)} if is_read else {})
+        query = ({"before": cursor} if cursor else {}) | {"below": items[HOME_NEWEST - 1]["id"]}
+    elif response["next_cursor"] is not None:
+        # If new posts have pushed the visitor's position beyond this whole response, the next page needs `below` too.
+        is_all_newer = bool(response["items"]) and int(response["items"][-1]["id"]) > below
+        query = {"before": response["next_cursor"]} | ({"below": str(below)} if is_all_newer else {})
     else:
         return items, None
-    return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(place)}"
+    return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(query)}"
 
 
 def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
@@ -102,19 +105,19 @@ def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> lis
     return _verified(own, own.complete_list(items, board_id), items, board_id)
 
 
-def _verified(own: OwnWrites, listed: list[Article], from_read_view: list[Article], board_id: str | None) -> list[Article]:
-    """Verify with the article service the posts that only the session has, once they are a few seconds old.
+def _verified(own: OwnWrites, items: list[Article], from_read_view: list[Article], board_id: str | None) -> list[Article]:
+    """Refresh or drop the posts that only the session has and that read-view should list by now, by asking the article service.
 
     Somebody else may have hidden, moved, deleted, emptied or unpinned such a post since this visitor changed it.
     """
-    known = {item["id"] for item in from_read_view}
-    doubtful = [item["id"] for item in listed if item["id"] not in known and own.is_old(int(item["id"]))]
-    found = part_or_none(part(lambda: board.article_states(doubtful))) if doubtful else None
-    if found is None:
-        return listed
-    present = {post["id"]: post for post in found if board_id in (None, post["board_id"])}
-    kept = [item for item in listed if item["id"] in present or item["id"] not in doubtful]
-    return [item | row_of(present[item["id"]]) if item["id"] in present else item for item in kept]
+    listed_ids = {item["id"] for item in from_read_view}
+    doubtful_ids = [item["id"] for item in items if item["id"] not in listed_ids and own.is_old(int(item["id"]))]
+    states = part_or_none(part(lambda: board.article_states(doubtful_ids))) if doubtful_ids else None
+    if states is None:
+        return items
+    current_posts = {post["id"]: post for post in states if board_id in (None, post["board_id"])}
+    kept_items = [item for item in items if item["id"] in current_posts or item["id"] not in doubtful_ids]
+    return [item | row_of(current_posts[item["id"]]) if item["id"] in current_posts else item for item in kept_items]
 
 
 def _without(blocked: frozenset[str], items: list[Listed]) -> list[Listed]:
@@ -125,34 +128,35 @@ def _are_all_by(blocked: frozenset[str], items: list[Article]) -> bool:
     return bool(items) and not _without(blocked, items)
 
 
-def _behind(found: ArticlePage) -> int:
+def _lag_seconds(page: ArticlePage) -> int:
     """Return the list's lag in seconds, or 0 if it is too short to notice."""
-    return int(found["lag_ms"]) // 1000 if found["lag_ms"] >= NOTICED_MS else 0
+    return int(page["lag_ms"]) // 1000 if page["lag_ms"] >= NOTICED_MS else 0
 
 
 @require_safe
 @cached_for_guests
 def show_board(request: HttpRequest, slug: str) -> HttpResponse:
-    shown = board.boards.by_slug(slug)
-    if shown is None:
+    this_board = board.boards.by_slug(slug)
+    if this_board is None:
         raise Http404
     place = Place.of(request.GET)  # The page number and cursor in the query string.
-    number, cursor, sort = place.number, place.cursor, request.GET.get("sort", board.NEWEST)
+    number, cursor = place.number, place.cursor  # Pages far back have only a cursor, and their `number` is None.
+    sort = request.GET.get("sort", board.NEWEST)
     if sort not in SORTS:
         raise Http404
-    found = board.articles(board_id=shown["id"], page_size=ROWS, sort=sort, page=place.counted, cursor=cursor)
-    sort = found["sort"]
-    if number is not None and number > 1 and not found["items"]:
+    page = board.articles(board_id=this_board["id"], page_size=ROWS, sort=sort, page=place.counted, cursor=cursor)
+    sort = page["sort"]  # While read-view is down, the order is newest first, whatever was requested.
+    if number is not None and number > 1 and not page["items"]:
         if not cursor:
             raise Http404
-        # Fewer posts follow the cursor than the page numbers suggested.
+        # Fewer posts follow the cursor than the page numbers suggested, so go back one page.
         return see_other(request.path + place.address_of(number - 1, sort))
     own = OwnWrites(request.session)
     has_newest = sort == board.NEWEST and number == 1 and not cursor
-    items = _with_own(own, found["items"], shown["id"]) if has_newest else own.complete_items(found["items"], shown["id"])
-    if number == 1 and not cursor:
-        pinned = own.complete_pinned(found.get("pinned", []) + found["items"], shown["id"])
-        pinned = _verified(own, pinned, found.get("pinned", []) + found["items"], shown["id"])
+    items = _with_own(own, page["items"], this_board["id"]) if has_newest else own.complete_items(page["items"], this_board["id"])
+    if number == 1 and not cursor:  # The first page begins with the pinned posts.
+        pinned = own.complete_pinned(page.get("pinned", []) + page["items"], this_board["id"])
+        pinned = _verified(own, pinned, page.get("pinned", []) + page["items"], this_board["id"])
         on_top = [item | {"is_on_top": True} for item in pinned if item.get("pinned")]
         items = on_top + [item for item in items if not item.get("pinned")]
     blocked = ids_blocked_by(user_of(request))
@@ -161,21 +165,21 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     add_views(items, user_of(request))
     leave_out(blocked, items, user_of(request))
     context = {
-        "board": shown,
-        "may_write": board.may_write(user_of(request), shown),
+        "board": this_board,
+        "may_write": board.may_write(user_of(request), this_board),
         "items": items,
         "blocked": blocked,
-        "all_blocked": _are_all_by(blocked, found["items"]),
+        "all_blocked": _are_all_by(blocked, page["items"]),
         "has_newest": has_newest,
         "is_late": own.any_late(items),
-        "behind_seconds": _behind(found),
+        "behind_seconds": _lag_seconds(page),
         "sorts": SORTS,
         "sort": sort,
         "number": number,
-        "previous": number and number - 1,
-        "next": number and number + 1,
-        "numbers": place.numbers(-(-found["total"] // ROWS), found["next_cursor"], sort),  # The division rounds up.
-        "older": place.older(found["next_cursor"], sort),
+        "previous": None if number is None else number - 1,
+        "next": None if number is None else number + 1,
+        "numbers": place.numbers(-(-page["total"] // ROWS), page["next_cursor"], sort),  # The division rounds up.
+        "older": place.older(page["next_cursor"], sort),
     }
     return render(request, "pages/board.html", context)
 
@@ -187,7 +191,7 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
     def show(request: HttpRequest, name: str) -> HttpResponse:
         person = user_by_name(name)
         if person is None or (person.is_waiting and not request.user.is_staff):
-            return nobody(request)
+            return nobody(request)  # A 404 page. Only staff may know of accounts that are waiting for approval.
         if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
             return render(request, "pages/person_blocked.html", {"person": person, "is_blocked": True})
         return view(request, person, request.GET.get("before"))
@@ -198,14 +202,15 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
 @_of_person
 def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
     """List a user's posts. On their own page they also see their hidden posts, which no other list shows."""
-    has_newest_of_mine = person == request.user and not cursor
-    asked = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if has_newest_of_mine else None
+    is_own_first_page = person == request.user and not cursor
+    hidden_future = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if is_own_first_page else None
     posts = part_or_none(part(lambda: board.articles_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     own = OwnWrites(request.session)
     items = posts["items"] if posts is not None else []
-    items = _with_own(own, items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
-    hidden = {post["id"]: post for post in (asked and part_or_none(asked)) or []}
-    # The session also holds other users' posts that this visitor moderated, and may lack what other staff have hidden.
+    items = _with_own(own, items, None) if is_own_first_page and posts is not None else own.complete_items(items)
+    hidden_posts = part_or_none(hidden_future) if hidden_future is not None else None
+    hidden = {post["id"]: post for post in hidden_posts or []}
+    # Drop what the session has wrongly added: others' posts that this visitor moderated, and own posts that were hidden since.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     _add_names_and_boards(items)
     add_views(items, user_of(request))
@@ -217,7 +222,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
         "hidden": list(hidden.values()),
         "items": items,
         "is_late": own.any_late(items),
-        "behind_seconds": _behind(posts) if posts is not None else 0,
+        "behind_seconds": _lag_seconds(posts) if posts is not None else 0,
     }
     return render(request, "pages/person.html", context)
 
@@ -233,10 +238,10 @@ def show_comments_of(request: HttpRequest, person: User, cursor: str | None) -> 
 def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
     """Add `post` to each comment, and drop those on unreadable posts. While read-view is down, return them unchanged."""
     article_ids = sorted({comment["article_id"] for comment in comments})
-    found = part_or_none(part(lambda: board.articles_by_id(article_ids))) if article_ids else None
-    if found is None:
+    articles = part_or_none(part(lambda: board.articles_by_id(article_ids))) if article_ids else None
+    if articles is None:
         return comments
-    posts = {post["id"]: post for post in own.complete_items(found)}
+    posts = {post["id"]: post for post in own.complete_items(articles)}
     people.add_names(posts.values())
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
@@ -253,15 +258,15 @@ def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: Use
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     today = timezone.localdate()
     try:
-        shown = today if day is None else date.fromisoformat(day)
+        chosen_day = today if day is None else date.fromisoformat(day)
     except ValueError as error:
         raise Http404 from error
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
-    if shown not in days:
+    if chosen_day not in days:
         raise Http404
-    items = _without(ids_blocked_by(user_of(request)), board.popular(shown))
+    items = _without(ids_blocked_by(user_of(request)), board.popular(chosen_day))
     _add_names_and_boards(items)
     for item in items:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
         item["sum"] = "+".join(map(str, points))  # Shows how the score adds up.
-    return render(request, "pages/popular.html", {"items": items, "days": days, "shown": shown, "today": today})
+    return render(request, "pages/popular.html", {"items": items, "days": days, "shown": chosen_day, "today": today})

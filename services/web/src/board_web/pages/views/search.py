@@ -24,7 +24,7 @@ from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
 ROWS = 20
-# The search service reads LENGTH_MAX characters. Before NFC normalization, one Hangul syllable may take three code points.
+# The query is cut to the service's LENGTH_MAX. Before NFC normalization it may be thrice that, as Hangul can arrive decomposed.
 LENGTH_MAX, UNCOMPOSED_MAX = 200, 600
 SORTS = {"relevance": gettext_lazy("Best match"), "newest": gettext_lazy("Newest")}
 PERIODS = {
@@ -52,18 +52,18 @@ def show(request: HttpRequest) -> HttpResponse:
     }
     query = {"q": typed["q"], "sort": typed["sort"] if typed["sort"] in SORTS else None, "page_size": ROWS}
     try:
-        found = board.search(query | _filters(typed) | {"cursor": request.GET.get("after")})
-    except BadFilter as bad:
-        context["problem"] = str(bad)
-    except Refused as refusal:
+        results = board.search(query | _filters(typed) | {"cursor": request.GET.get("after")})
+    except BadFilter as error:
+        context["problem"] = str(error)
+    except Refused as refusal:  # The service answered 4xx, as for an invalid cursor.
         raise Http404 from refusal
     except Unavailable:
         context["is_down"] = True
     else:
-        items = _for_visitor(found["items"], ids_blocked_by(user_of(request)))
-        # Correct the total for the dropped results only on the last page.
-        count = found["count"] if found["has_more"] else found["count"] - len(found["items"]) + len(items)
-        context |= {"found": found, "items": items, "count": count, "behind_seconds": (found["index"]["age_ms"] or 0) // 1000}
+        items = _for_visitor(results["items"], ids_blocked_by(user_of(request)))
+        # The service's total includes the results that were just dropped. They are subtracted only on the last page.
+        count = results["count"] if results["has_more"] else results["count"] - len(results["items"]) + len(items)
+        context |= {"found": results, "items": items, "count": count, "behind_seconds": (results["index"]["age_ms"] or 0) // 1000}
     return render(request, "pages/search.html", context)
 
 
@@ -99,17 +99,17 @@ def _since(typed: str) -> datetime:
     if typed in PERIODS:
         return timezone.now() - PERIODS[typed][1]
     try:
-        # UTC offsets of earlier centuries include seconds, which the API does not accept.
+        # Raise earlier dates to the year 2000: the UTC offsets of past centuries include seconds, which the API rejects.
         return timezone.make_aware(datetime.combine(max(date.fromisoformat(typed), date(2000, 1, 1)), time()))
     except ValueError:
         raise BadFilter(_("There is no such period. Choose one from the list.")) from None
 
 
-def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
-    """Drop results by blocked users and deleted accounts. Others' comments on their posts stay, without the title."""
-    names = selectors.names_of(int(item[field]) for item in found for field in ("writer_id", "article_writer_id"))
-    deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}
-    items = [item for item in found if item["writer_id"] not in blocked | deleted_ids]
+def _for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
+    """Drop results by blocked users and deleted accounts. Others' comments on their posts get a placeholder title."""
+    names = selectors.names_of(int(item[field]) for item in hits for field in ("writer_id", "article_writer_id"))
+    deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}  # LEFT: a deleted user's name.
+    items = [item for item in hits if item["writer_id"] not in blocked | deleted_ids]
     people.add_names(items)
     for item in items:
         if item["article_writer_id"] in deleted_ids:
@@ -128,4 +128,4 @@ def _pieces(text: str, marks: list[list[int]]) -> list[tuple[str, str]]:
     """Split a text into pairs of unmarked and highlighted text. The last pair has no highlight."""
     cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]  # Each mark is [start, end] of a match.
     parts = [direction.one_line(text[start:stop]) for start, stop in pairwise(cuts)]
-    return list(zip(parts[::2], parts[1::2], strict=True))
+    return list(zip(parts[::2], parts[1::2], strict=True))  # The parts alternate between plain and highlighted text.
