@@ -21,8 +21,7 @@ from simulation.world import Simulation
 
 from playground.values import Cluster
 
-# An example that waits longer than this in simulated time is considered stuck.
-TIMEOUT_MS = 120_000
+TIMEOUT_MS = 120_000  # An example that waits longer than this in simulated time is considered stuck.
 NAME = "<example>"  # The file name under which an example is compiled, and by which its frames are found in a traceback.
 
 
@@ -45,7 +44,7 @@ class Names:
         self._cluster = Cluster(simulation, under_test.hosts, under_test.oracle, ())
         self._client = SimpleClient(simulation, "example", under_test.brokers)
 
-    def all(self) -> dict[str, Any]:
+    def all(self) -> dict[str, Any]:  # The globals of an example: the other public methods, by name.
         return {name: getattr(self, name) for name in dir(self) if not name.startswith("_") and name != "all"}
 
     def create_topic(self, name: str, partitions: int = 3) -> Awaitable[UUID]:
@@ -94,12 +93,12 @@ def run(code: str, seed: int | str) -> str:
         host.restart_after_ms = None  # A killed broker stays down until the example starts it.
     names = Names(simulation, under_test)
     output = io.StringIO()
-    ended: list[bool] = []
+    ended: list[bool] = []  # Gets an element when the example has finished.
 
     async def example() -> None:
         try:
             coroutine = eval(compile(code, NAME, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names.all())
-            if coroutine is not None:
+            if coroutine is not None:  # Code without `await` has already run, and `eval` has returned None.
                 await coroutine
         except InvariantBroken:  # The simulation has found a bug in the broker, which is no error of the example.
             raise

@@ -30,9 +30,9 @@ SEED = "tab"
 TOPIC, PARTITIONS = "article-topic", 3
 GROUPS = ("popular", "read-view")
 PACE = Pace(records_max=3, pause_ms_max=2000, long_every=10, filler_max=40, filler_long=40)  # Sizes and pauses of the writes.
-# The last five minutes are kept, so that a page may be open for hours.
+# The topic keeps only the last five minutes, so that memory does not grow while a page is open for hours.
 RETENTION = {"segment.ms": "60000", "retention.ms": "300000"}
-BROKERS = {
+BROKERS = {  # The settings of every broker.
     "log.retention.check.interval.ms": "10000",
     "offsets.topic.segment.bytes": "1048576",
     # Each request costs CPU time in the browser, so idle brokers poll less often.
@@ -76,9 +76,9 @@ class Live:
         self.topic_id: UUID | None = None
         self.consumers: list[Consumer] = []
         self.broken: str | None = None  # The message of a violated invariant. Once it is set, simulated time stops.
-        self._watch = Watch(self.simulation, self.cluster)
+        self._watch = Watch(self.simulation, self.cluster)  # Takes a snapshot whenever the cluster changes.
         self._journey: Journey | None = None
-        self._sent = 0
+        self._journey_count = 0
         self._log = Lines(lambda: self.simulation.clock.now_ms)
         logger = logging.getLogger("tinykraft")
         logger.handlers, logger.propagate = [self._log], False
@@ -88,7 +88,7 @@ class Live:
         for host in self.under_test.hosts:
             host.restart_after_ms = None  # A killed broker stays down until the user starts it.
         self.admin.spawn(self._set_up())
-        self.simulation.later(FORGET_EVERY_MS, self._forget)
+        self.simulation.later(FORGET_EVERY_MS, self._forget_expired_records)
 
     def _set_up(self) -> Script:
         # Wait for all brokers, because one that is ready before the others would lead every partition.
@@ -116,9 +116,9 @@ class Live:
             pace=pace,
         )
 
-    def _forget(self) -> None:
+    def _forget_expired_records(self) -> None:
         self.under_test.oracle.forget_expired()
-        self.simulation.later(FORGET_EVERY_MS, self._forget)
+        self.simulation.later(FORGET_EVERY_MS, self._forget_expired_records)
 
     @property
     def is_ready(self) -> bool:
@@ -128,10 +128,10 @@ class Live:
     def advance(self, by_ms: int, budget_ms: float) -> int:
         """Simulate up to `by_ms`, but stop after `budget_ms` of real time. Returns the simulated milliseconds."""
         began_ms = self.simulation.clock.now_ms
-        stop = time.perf_counter() + budget_ms / 1000
+        real_deadline = time.perf_counter() + budget_ms / 1000
         try:
             if self.broken is None:
-                self.simulation.run_until(began_ms + by_ms, lambda: time.perf_counter() > stop)
+                self.simulation.run_until(began_ms + by_ms, lambda: time.perf_counter() > real_deadline)
         except InvariantBroken as error:
             self.broken = str(error)
         return self.simulation.clock.now_ms - began_ms
@@ -203,6 +203,7 @@ class Live:
         self.admin.spawn(self._balance())
 
     def _balance(self) -> Script:
+        """Wait until all replicas are in sync, then request the election of the preferred leaders (`asked` sends a request)."""
         for _ in range(BALANCE_TRIES):
             if self.is_whole():
                 yield self.admin.asked(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
@@ -223,5 +224,7 @@ class Live:
     def send(self, key: str, text: str) -> None:
         """Write the user's record, and time its path to the replicas and consumer groups (its "journey")."""
         assert self.topic_id is not None, "the topic is there when the page is"
-        self._sent += 1
-        self._journey = Journey(self.under_test, self.cluster, Topic(TOPIC, self.topic_id, PARTITIONS), self._sent, (key, text))
+        self._journey_count += 1
+        self._journey = Journey(
+            self.under_test, self.cluster, Topic(TOPIC, self.topic_id, PARTITIONS), self._journey_count, (key, text)
+        )

@@ -42,7 +42,7 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
     if bug is not None and bug not in BUGS:
         raise UnknownRun(f"there is no bug {bug!r} to plant; there are {', '.join(BUGS)}")
     if bug is not None:
-        BUGS[bug](Planted())
+        BUGS[bug](Planted())  # `Planted` monkeypatches the broker's classes, and never undoes that.
     logging.getLogger("tinykraft").setLevel(logging.CRITICAL)
     scenario = SCRIPTS[kind](seed) if kind in SCRIPTS else Scenario(seed, kind)
     simulation = scenario.simulation
@@ -55,17 +55,17 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
         simulation.later(PROGRESS_EVERY_MS, progress)
 
     progress()
-    broken = None
+    violation = None
     try:
         scenario.run()
     except InvariantBroken as error:
-        broken = VALUE.sub(r"\1", str(error).partition("\n")[0])
+        violation = VALUE.sub(r"\1", str(error).partition("\n")[0])  # The message's first line, without the values' padding.
     return {
         "kind": kind,
         "seed": seed,
         "bug": bug,
-        "broken": broken,
-        "digest": simulation.trace.digest,
+        "broken": violation,
+        "digest": simulation.trace.digest,  # A hash of the trace, which is equal for equal runs.
         "frames": [*watch.changes, cluster.snapshot()],
         "lines": [line for line in simulation.trace.lines if WIRES not in line],
     }

@@ -52,10 +52,8 @@ class Tab:
     def update(self) -> str:
         """Return the cluster's state as JSON. `telling` names the running story; `told` has a finished story's verdict, once."""
         if self._running_story is not None and self._live.broken is not None:  # A violated invariant ends the story.
-            self._verdict, self._running_story = (
-                {"story": self._running_story, "answer": "lost", "figures": {"why": self._live.broken}},
-                None,
-            )
+            self._verdict = {"story": self._running_story, "answer": "lost", "figures": {"why": self._live.broken}}
+            self._running_story = None
         verdict, self._verdict = self._verdict, None
         return json.dumps({**self._live.update(), "telling": self._running_story, "told": verdict}, ensure_ascii=False)
 

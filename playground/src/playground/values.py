@@ -1,6 +1,7 @@
 """Takes snapshots of a simulated Kafka cluster as JSON-ready values, which the browser playground draws as a map.
 
 A stopped broker's logs are shown as they were last seen. `Watch` collects a snapshot whenever brokers or metadata change.
+A `Host` is a simulated machine. Its `broker` is None while stopped, and may lack `controller` or `services` (the replicas).
 """
 
 from collections import deque
@@ -29,26 +30,27 @@ class Cluster:
         self._oracle = oracle
         self._groups = groups
         # The last known metadata and log end offsets, which are shown while brokers are down.
-        self._seen: MetadataImage | None = None
+        self._last_image: MetadataImage | None = None
         self._ends: dict[tuple[int, str, int], int] = {}
 
     def snapshot(self) -> Values:
         """Return the current brokers, partitions and groups, and the counts of acknowledged and lost records."""
         image = self._image()
         topics = sorted(image.topics.items()) if image is not None else []
-        shown = [(name, topic) for name, topic in topics if name not in (CONSUMER_OFFSETS, TRANSACTION_STATE)]
+        user_topics = [(name, topic) for name, topic in topics if name not in (CONSUMER_OFFSETS, TRANSACTION_STATE)]
         return {
             "at_ms": self._simulation.clock.now_ms,
             "controller": self.controller(),
             "brokers": [self._broker(node_id, host) for node_id, host in self._hosts.items()],
             "partitions": [
                 self._partition(name, index, partition)
-                for name, topic in shown
+                for name, topic in user_topics
                 for index, partition in sorted(topic.partitions.items())
             ],
             "groups": [self._group(group, image) for group in self._groups],
-            "acknowledged": sum(len(known.acknowledged) + known.expired for known in self._oracle.partitions.values()),
-            "lost": sum(len(known.lost) for known in self._oracle.partitions.values()),
+            # `expired` counts the acknowledged records that retention has deleted since.
+            "acknowledged": sum(len(history.acknowledged) + history.expired for history in self._oracle.partitions.values()),
+            "lost": sum(len(history.lost) for history in self._oracle.partitions.values()),
         }
 
     def signature(self) -> object:
@@ -73,8 +75,8 @@ class Cluster:
     def leader(self, topic: str, index: int) -> int | None:
         """The leader of a partition in the latest metadata; None without one."""
         image = self._image()
-        found = image.topics.get(topic) if image is not None else None
-        leader = found.partitions[index].leader if found is not None else NOBODY
+        topic_metadata = image.topics.get(topic) if image is not None else None
+        leader = topic_metadata.partitions[index].leader if topic_metadata is not None else NOBODY
         return leader if leader != NOBODY else None
 
     def isr(self, topic: str, index: int) -> list[int]:
@@ -84,39 +86,45 @@ class Cluster:
     def coordinator(self, group: str) -> int | None:
         """The leader of the partition that keeps the group's offsets."""
         image = self._image()
-        found = image.topics.get(CONSUMER_OFFSETS) if image is not None else None
-        return self.leader(CONSUMER_OFFSETS, partition_of(group, len(found.partitions))) if found is not None else None
+        offsets_topic = image.topics.get(CONSUMER_OFFSETS) if image is not None else None
+        if offsets_topic is None:
+            return None
+        return self.leader(CONSUMER_OFFSETS, partition_of(group, len(offsets_topic.partitions)))
 
     def end(self, node_id: int, topic: str, index: int) -> int | None:
         """Return the end offset of a broker's replica, now or when it was last seen, or None if it never was."""
         broker = self._hosts[node_id].broker
         services = getattr(broker, "services", None)
-        found = services.replicas.partitions.get((topic, index)) if services is not None else None
-        if found is not None:
-            self._ends[node_id, topic, index] = found.log.log_end_offset
+        replica = services.replicas.partitions.get((topic, index)) if services is not None else None
+        if replica is not None:
+            self._ends[node_id, topic, index] = replica.log.log_end_offset
         return self._ends.get((node_id, topic, index))
 
     def _image(self) -> MetadataImage | None:
-        """The newest metadata that any broker has, or had while one was up."""
+        """Return the newest metadata of any running broker (`opened`: its start succeeded), or else the last that was seen."""
         images = [host.broker.metadata.image for host in self._hosts.values() if host.broker is not None and host.opened]
-        self._seen = max((image for image in images if image.topics), key=lambda image: image.offset, default=self._seen)
-        return self._seen
+        self._last_image = max(
+            (image for image in images if image.topics), key=lambda image: image.offset, default=self._last_image
+        )
+        return self._last_image
 
     def _broker(self, node_id: int, host: Host) -> Values:
         state = "off" if host.broker is None else "paused" if host.paused else "ready" if host.ready else "starting"
-        wires, others = self._simulation.wires, [other for other in self._hosts.values() if other is not host]
-        apart = [
+        wires = self._simulation.wires  # `passes` tells whether the link from one host to another works.
+        others = [other for other in self._hosts.values() if other is not host]
+        unreachable_ids = [
             other.config.node_id
             for other in others
             if not wires.passes(other.name, host.name) or not wires.passes(host.name, other.name)
         ]
-        values = {"id": node_id, "state": state, "disk_is_full": host.storage.capacity_bytes is not None, "apart_from": apart}
+        disk_is_full = host.storage.capacity_bytes is not None  # A disk gets a capacity only to simulate that it is full.
+        values = {"id": node_id, "state": state, "disk_is_full": disk_is_full, "apart_from": unreachable_ids}
         return values if host.config.is_broker else values | {"controller_only": True}
 
     def _partition(self, topic: str, index: int, partition: Any) -> Values:
         leader = self._hosts.get(partition.leader)
         services = getattr(leader.broker, "services", None) if leader is not None else None
-        led = services.replicas.partitions.get((topic, index)) if services is not None else None
+        leader_replica = services.replicas.partitions.get((topic, index)) if services is not None else None
         return {
             "topic": topic,
             "index": index,
@@ -125,7 +133,7 @@ class Cluster:
             "replicas": list(partition.replicas),
             "isr": list(partition.isr),
             "ends": {str(node_id): self.end(node_id, topic, index) for node_id in partition.replicas},
-            "committed_end": led.high_watermark if led is not None else None,
+            "committed_end": leader_replica.high_watermark if leader_replica is not None else None,
         }
 
     def _group(self, group: str, image: MetadataImage | None) -> Values:

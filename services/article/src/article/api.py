@@ -3,6 +3,7 @@
 A view validates the request, calls `services` or `selectors`, and serializes the result. The business rules are in those modules.
 The docstrings of views and the `help_text` of fields are published in the OpenAPI document. `scope_of(request)` says which
 boards the caller may read; the others are "closed" or "private". Hiding is different: staff hide a single article.
+A list fetches one row more than its page, from which `page` derives the next cursor. `listed` builds the response's body.
 """
 
 from typing import Any
@@ -111,7 +112,7 @@ class ArticleUpdateInput(WriterInput):
 
 
 class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untyped-call]
-    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs at least one text."""
+    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs one of POST_TEXTS (title, ...)."""
 
     target_class = ArticleUpdateInput
 
@@ -203,15 +204,17 @@ class ArticlesView(APIView):
     def get(self, request: Request) -> Response:
         """The articles of a board, or of all boards, newest first."""
         query = query_of(request, ArticleListQuery)
-        size, whole, scope = query["page_size"], query["view"] == FULL, scope_of(request)
-        found = selectors.article_list(
-            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=whole, scope=scope
+        size = query["page_size"]
+        with_content = query["view"] == FULL
+        scope = scope_of(request)
+        articles = selectors.article_list(
+            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=with_content, scope=scope
         )
-        items, next_cursor = page(found, size, lambda article: str(article.id))
-        output = ArticleItemOutput if whole else ShortItemOutput
+        items, next_cursor = page(articles, size, lambda article: str(article.id))
+        output = ArticleItemOutput if with_content else ShortItemOutput
         body = listed(output(items, many=True).data, next_cursor)  # type: ignore[arg-type]  # a list, with `many`
         if "board_id" in query and query["cursor"] is None:
-            pinned: Any = selectors.pinned_list(board_id=query["board_id"], whole=whole)
+            pinned: Any = selectors.pinned_list(board_id=query["board_id"], whole=with_content)
             body["pinned"] = output(pinned, many=True).data if scope.may_read_board(query["board_id"]) else []
         return Response(body)
 
@@ -241,12 +244,12 @@ class AccessView(APIView):
         To a caller to whom any board is closed, an article that never existed looks like a private one.
         """
         ids = query_of(request, AccessQuery)["ids"]
-        found = selectors.articles_for_access(ids)
-        readable = scope_of(request).readable(ids)
-        items = [_access(request, article) for article in found if article.id in readable]
-        # Private articles are also marked as hidden, so that an older client refuses them, and does not take them for deleted.
-        closed = {"hidden": True, "locked": False, "readable": False, "private": True}
-        items += [{"id": article_id, **closed} for article_id in sorted(set(ids) - readable)]
+        articles = selectors.articles_for_access(ids)
+        ids_in_scope = scope_of(request).readable(ids)
+        items = [_access(request, article) for article in articles if article.id in ids_in_scope]
+        # A client of an older release ignores `private`, and takes a missing article for deleted. `hidden` makes it refuse.
+        private_access = {"hidden": True, "locked": False, "readable": False, "private": True}
+        items += [{"id": article_id, **private_access} for article_id in sorted(set(ids) - ids_in_scope)]
         return Response(AccessListOutput({"items": items}).data)
 
 

@@ -23,14 +23,15 @@ from article.models import SITE_ID, Article, Site
 
 
 def is_site_fixed() -> bool:
-    return bool(settings.BOARD_READING == MEMBERS)  # The environment then keeps the site for members, and staff cannot open it.
+    return bool(settings.BOARD_READING == MEMBERS)  # This environment variable makes the site members-only; staff cannot undo it.
 
 
 def policy() -> Policy:
-    """Read the policy in one statement, so that the revision belongs to the audiences."""
-    found = rows("SELECT id, reading, NULL FROM board UNION ALL SELECT NULL, reading, revision FROM article_site")
-    site, revision = next((row[1:] for row in found if row[0] is None), (EVERYBODY, ""))  # The site's row has no id.
-    boards = {board_id: reading for board_id, reading, _ in found if board_id is not None}
+    """Read the policy in one statement, so that a concurrent change cannot pair a revision with other audiences."""
+    policy_rows = rows("SELECT id, reading, NULL FROM board UNION ALL SELECT NULL, reading, revision FROM article_site")
+    site_rows = ((reading, revision) for board_id, reading, revision in policy_rows if board_id is None)
+    site, revision = next(site_rows, (EVERYBODY, ""))  # The site has no row until the policy first changes.
+    boards = {board_id: reading for board_id, reading, _ in policy_rows if board_id is not None}
     return Policy(MEMBERS if is_site_fixed() else site, boards, revision)
 
 
@@ -47,8 +48,9 @@ def of_articles(article_ids: Collection[int]) -> dict[int, str]:
     ids = list(article_ids)
     sql = f"""SELECT id, board_id FROM article_tombstone WHERE id IN ({places(ids)})
         UNION ALL SELECT id, board_id FROM article WHERE id IN ({places(ids)})"""  # noqa: S608 - only %s placeholders
-    found, current = rows(sql, *ids, *ids), policy()
-    return {article_id: current.audience_of_board(board_id) for article_id, board_id in found}
+    article_boards = rows(sql, *ids, *ids)
+    current_policy = policy()
+    return {article_id: current_policy.audience_of_board(board_id) for article_id, board_id in article_boards}
 
 
 def require_readable(article: Article, reader: Caller) -> None:
@@ -76,9 +78,10 @@ def store_fixed_site() -> None:
 
 
 def prepare_for(reading: str, *, field: str = "reading") -> None:
-    """Call this before storing an audience. On an all-public site, it refuses a private one that other services might miss.
+    """Call this before storing the audience `reading`. If it is the site's first restriction, tell Valkey now, or else raise.
 
-    While this service is down, they keep showing a site that Valkey calls public. So Valkey must be told before the commit.
+    While this service is down, the other services show everything as long as Valkey says that all is public. So Valkey must learn
+    of the restriction before the commit. `mode` reads READING_CHECKS, whose value "off" disables all checks in tests.
     """
     if reading == EVERYBODY or not mode.is_checking() or not policy().is_public:
         return
@@ -92,8 +95,8 @@ def revise(**changes: str) -> None:
     """Give the policy a new revision, as the last step of a transaction, and announce it after the commit."""
     # The revision is random, because a counter would repeat its numbers after a backup is restored.
     Site.objects.update_or_create(id=SITE_ID, defaults={"revision": secrets.token_hex(8), **changes})
-    revised = policy()
-    if not revised.is_public:
-        # If this process dies right after the commit, Valkey must not go on saying that everything is public.
+    new_policy = policy()
+    if not new_policy.is_public:
+        # Announce "private" now, with a dummy policy. Otherwise a crash right after the commit could leave "public" in Valkey.
         announce(Policy(MEMBERS))
-    transaction.on_commit(lambda: announce(revised))
+    transaction.on_commit(lambda: announce(new_policy))

@@ -58,5 +58,5 @@ class AudiencesView(APIView):
     @extend_schema(operation_id="reading_articles", parameters=[AccessQuery], responses=AudienceListOutput)
     def get(self, request: Request) -> Response:
         """Return who may read each of these articles, deleted ones too. This holds until the policy's `revision` changes."""
-        found = audiences.of_articles(query_of(request, AccessQuery)["ids"])
-        return Response({"items": [{"id": str(article_id), "reading": reading} for article_id, reading in found.items()]})
+        readings = audiences.of_articles(query_of(request, AccessQuery)["ids"])
+        return Response({"items": [{"id": str(article_id), "reading": reading} for article_id, reading in readings.items()]})

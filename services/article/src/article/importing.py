@@ -49,13 +49,13 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
     with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
         policy = audiences.policy()  # Who may read each board; the events carry that.
         for record in records:
-            given = ArticleInput(data=record)
-            given.is_valid(raise_exception=True)
-            fields = dict(given.validated_data)
-            given_likes = sorted(fields.pop("likes", []), key=lambda like: like["created_at"])
+            serializer = ArticleInput(data=record)
+            serializer.is_valid(raise_exception=True)
+            fields = dict(serializer.validated_data)
+            article_likes = sorted(fields.pop("likes", []), key=lambda like: like["created_at"])
             article = Article(**fields, modified_at=fields["created_at"])
             publish(events.created(article, policy.audience_of_board(article.board_id)), time=article.created_at)
-            for like in given_likes:
+            for like in article_likes:
                 article.like_count += 1
                 article.like_version += 1
                 publish(events.like_changed(article, like["user_id"], liked=True), time=like["created_at"])

@@ -16,8 +16,7 @@ CONTENT_MAX = text_limits.CONTENT_MAX
 PINNED_MAX = 5  # How many articles one board may have pinned.
 SLUG_MAX = 50
 BOARD_NAME_MAX = 50
-# The position of a board that nobody has moved. Such boards follow the others, the oldest first.
-LAST = 2**31 - 1
+LAST = 2**31 - 1  # The position of a board that nobody has moved. Such boards follow the others, the oldest first.
 SITE_ID = 1
 
 

@@ -4,7 +4,7 @@ That repairs a log that was lost, and lets the older part of the log be deleted.
 first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each (`Logged`).
 
 "The log" means this service's events in Kafka. A tombstone is the row that records an article's deletion, and not a Kafka record
-without a value.
+without a value. A `Fact` is one event's value for one part of an article; a `Restated` is an event to publish.
 """
 
 from collections.abc import Iterator, Mapping
@@ -34,7 +34,7 @@ class Articles(Table):
     """Compares articles with their events. The text, the likes and the moderation flags are compared separately."""
 
     models = (Article, Tombstone)
-    types = frozenset(
+    types = frozenset(  # The event types about articles. On the right, and in the methods, `types` is the imported module.
         {
             *(types.CREATED, types.UPDATED, types.HIDDEN, types.DELETED),
             *(types.LIKED, types.UNLIKED, types.LIKES_COUNTED, types.MODERATED),
@@ -60,12 +60,13 @@ class Articles(Table):
         # The order is the same as in `writers.articles_remove`, so that the two cannot deadlock.
         articles = {article.id: article for article in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
-        recent = [article.id for article in articles.values() if article.like_version and is_recent(article.created_at)]
-        first_likes = first_counts(Like.objects.filter(article_id__in=recent), "article_id")
+        # Recent articles may still be ranked, so count the likes that each had at the end of its first day with a like.
+        recent_ids = [article.id for article in articles.values() if article.like_version and is_recent(article.created_at)]
+        first_day_likes = first_counts(Like.objects.filter(article_id__in=recent_ids), "article_id")
         policy = audiences.policy()
         for article_id, in_log in logged.items():
             if article_id in articles:
-                yield from _restate_article(articles[article_id], in_log, first_likes.get(article_id), policy)
+                yield from _restate_article(articles[article_id], in_log, first_day_likes.get(article_id), policy)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
@@ -73,11 +74,12 @@ class Articles(Table):
                 yield Restated(events.deleted(tombstone))
 
 
-def _restate_article(article: Article, in_log: Logged, first_likes: Count | None, policy: Policy) -> Iterator[Restated]:
+def _restate_article(article: Article, in_log: Logged, first_day_likes: Count | None, policy: Policy) -> Iterator[Restated]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
-    it, as after restoring a backup, the row's versions are first raised above the log's.
+    it, as after restoring a backup, the row's versions are first raised above the log's: `version_for` returns the version
+    that an event needs, and `set_versions` saves it in the row.
     """
     set_versions(
         article,
@@ -91,9 +93,9 @@ def _restate_article(article: Article, in_log: Logged, first_likes: Count | None
         yield Restated(events.moderated(article))
     if article.like_version:
         # The popular service ranks an article by the likes on its day of creation, going by the events' times. So for a recent
-        # article, first publish the count that it had at the end of its first day with a like, dated back to that day.
-        if first := in_log.first(types.LIKES, first_likes):
-            yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)
+        # article, first publish its first-day count, dated back to that day. `first` picks it from the log or the database.
+        if first_day := in_log.first(types.LIKES, first_day_likes):
+            yield Restated(events.likes_counted(article.id, first_day.number, first_day.version), first_day.time)
         yield Restated(events.likes_counted(article.id, article.like_count, article.like_version))
 
 
@@ -106,8 +108,8 @@ def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
     if logged_part is None:
         return None
     board_id, created_at = int(logged_part.keep["board_id"]), datetime.fromisoformat(logged_part.keep["created_at"])
-    known = {"board_id": board_id, "created_at": created_at, "version": logged_part.version}
-    return Tombstone.objects.get_or_create(id=article_id, defaults=known)[0]
+    fields = {"board_id": board_id, "created_at": created_at, "version": logged_part.version}
+    return Tombstone.objects.get_or_create(id=article_id, defaults=fields)[0]
 
 
 PUBLISHER = Publisher(types.SOURCE, [Articles()])

@@ -67,7 +67,7 @@ def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
 
 def articles_by_id(article_ids: Sequence[int], scope: Scope = UNRESTRICTED) -> list[Article]:
     """Return those of the articles that exist and are not hidden, in no particular order."""
-    return [article for article in _shown().filter(id__in=article_ids) if scope.may_read_board(article.board_id)]
+    return [article for article in _public().filter(id__in=article_ids) if scope.may_read_board(article.board_id)]
 
 
 def gone_ids(article_ids: Sequence[int]) -> list[int]:
@@ -90,7 +90,7 @@ def article_list(
     """
     filters = {} if board_id is None else {"board_id": board_id}
     if scope.sees_all:
-        return list(_newest(_listed(whole=whole).filter(**filters), before_id, limit))
+        return list(_newest(_public_with_beginning(whole=whole).filter(**filters), before_id, limit))
     return article_slice(
         by_likes=False, like_count=0, skip=0, limit=limit, whole=whole, before_id=before_id, scope=scope, **filters
     )
@@ -111,75 +111,80 @@ def article_slice(
 
     `filters` are `board_id` and `writer_id`. `by_likes` sorts by likes; the cursor is then the pair (`like_count`, `before_id`).
     """
-    stop, parts = skip + limit, []
-    for found in _readable(scope, filters):
-        most_liked = found.order_by("-like_count", "-id")
+    stop = skip + limit
+    page_queries = []
+    for query in _queries_in_scope(scope, filters):
+        most_liked = query.order_by("-like_count", "-id")
         if not by_likes:
-            parts.append(_newest(found, before_id, stop))
+            page_queries.append(_newest(query, before_id, stop))
         elif before_id is None:
-            parts.append(most_liked[:stop])
+            page_queries.append(most_liked[:stop])
         else:
             # Each of two queries reads one range of the index. A single one with OR would scan all earlier pages.
-            parts.append(_newest(found.filter(like_count=like_count), before_id, stop))
-            parts.append(most_liked.filter(like_count__lt=like_count)[:stop])
+            page_queries.append(_newest(query.filter(like_count=like_count), before_id, stop))
+            page_queries.append(most_liked.filter(like_count__lt=like_count)[:stop])
     order = ("like_count", "id") if by_likes else ("id",)  # Merge the queries' sort keys in Python, then load only the page.
-    ids = [row[-1] for row in sorted((row for part in parts for row in part.values_list(*order)), reverse=True)[skip:stop]]
-    articles = _listed(whole=whole).in_bulk(ids)
-    return [articles[article_id] for article_id in ids if article_id in articles]
+    sort_keys = sorted((row for page_query in page_queries for row in page_query.values_list(*order)), reverse=True)
+    ids = [article_id for *_, article_id in sort_keys[skip:stop]]
+    articles = _public_with_beginning(whole=whole).in_bulk(ids)
+    return [articles[article_id] for article_id in ids if article_id in articles]  # Skip any deleted or hidden in the meantime.
 
 
-def _readable(scope: Scope, filters: dict[str, int]) -> list[QuerySet[Article]]:
+def _queries_in_scope(scope: Scope, filters: dict[str, int]) -> list[QuerySet[Article]]:
     """Return queries that together have the articles that match the filters and are in the scope."""
-    found = _shown().filter(**filters)
-    if scope.board_ids is None:
-        return [found]
-    if filters:
+    query = _public().filter(**filters)
+    if scope.board_ids is None:  # The reader may read every board.
+        return [query]
+    if filters:  # The index of the board or the writer narrows the search, so one query is enough.
         board_ids = [board_id for board_id in scope.board_ids if filters.get("board_id", board_id) == board_id]
-        return [found.filter(board_id__in=board_ids)]
+        return [query.filter(board_id__in=board_ids)]
     # Each board's query reads its own range of an index. A single query would scan past all private articles.
-    return [found.filter(board_id=board_id) for board_id in scope.board_ids]
+    return [query.filter(board_id=board_id) for board_id in scope.board_ids]
 
 
 def article_total(*, before_id: int | None = None, scope: Scope = UNRESTRICTED, **filters: int) -> int:
     """Count the public articles below an id. `filters` are `board_id` and `writer_id`."""
-    return sum((found if before_id is None else found.filter(id__lt=before_id)).count() for found in _readable(scope, filters))
+    return sum(
+        (query if before_id is None else query.filter(id__lt=before_id)).count() for query in _queries_in_scope(scope, filters)
+    )
 
 
 def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
     """Return the public pinned articles of a board, in the same form as `article_list`."""
-    return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
+    return list(_newest(_public_with_beginning(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
 
 
 def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> list[int]:
-    """Return every `every`-th article id, as the sitemap's cursors. Counting starts at the oldest, so new articles shift none."""
-    # Cached cursors stay usable, because a deletion only shortens a part. So only the articles after the last one are counted.
+    """Return the ids that split the sitemap into pages of `every` articles, counted from the oldest so that they never shift."""
+    # A deletion only shortens a page, so cached cursors stay valid. The query therefore starts at the last cached cursor.
     key = f"article-cursors:{every}:{scope.cache_key}"
-    known: list[int] = cache.get(key, [])
-    closed = [board_id for board_id in scope.policy.boards if not scope.may_read_board(board_id)]
-    where = "id >= %s" + " AND board_id <> %s" * len(closed)
+    cached_cursors: list[int] = cache.get(key, [])
+    closed_board_ids = [board_id for board_id in scope.policy.boards if not scope.may_read_board(board_id)]
+    where = "id >= %s" + " AND board_id <> %s" * len(closed_board_ids)
     # `older` is the number of articles before this one. With integer division, the test means `older % every == 0`.
     sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE {where}) numbered
         WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - only %s placeholders
-    found = known + [article_id for (article_id,) in rows(sql, max(known, default=0), *closed, every, every, limit)]
-    if len(found) * every >= CURSORS_CACHED_MIN:
-        cache.add(key, found, CURSORS_SECONDS)
-    return found[:limit]
+    new_rows = rows(sql, max(cached_cursors, default=0), *closed_board_ids, every, every, limit)
+    cursors = cached_cursors + [article_id for (article_id,) in new_rows]
+    if len(cursors) * every >= CURSORS_CACHED_MIN:
+        cache.add(key, cursors, CURSORS_SECONDS)
+    return cursors[:limit]
 
 
-def _listed(*, whole: bool) -> QuerySet[Article]:
-    """Annotate `beginning`, the source of the excerpt: the first READ_MAX characters, or all if those have a NEEDS_REST mark."""
-    found = (_shown() if whole else _shown().defer("content")).alias(head=Substr("content", 1, READ_MAX))
-    # An excerpt needs the reply to a quotation (">") and the end of a strike-through ("~~"), which may be anywhere in the text.
+def _public_with_beginning(*, whole: bool) -> QuerySet[Article]:
+    """Annotate `beginning`, the source of the excerpt: the first READ_MAX characters, or in two cases the whole content."""
+    query = (_public() if whole else _public().defer("content")).alias(head=Substr("content", 1, READ_MAX))
+    # NEEDS_REST has the Markdown for a quotation (">") and a strike-through ("~~"). An excerpt must find where these end.
     needs_rest = Q.create([("head__contains", mark) for mark in NEEDS_REST], connector=Q.OR)
-    return found.annotate(beginning=Case(When(needs_rest, then=F("content")), default=F("head"), output_field=TextField()))
+    return query.annotate(beginning=Case(When(needs_rest, then=F("content")), default=F("head"), output_field=TextField()))
 
 
-def _shown() -> QuerySet[Article]:
+def _public() -> QuerySet[Article]:
     return Article.objects.filter(hidden_reason="")
 
 
-def _newest(found: QuerySet[Article], before_id: int | None, limit: int) -> QuerySet[Article]:
-    return (found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit]
+def _newest(query: QuerySet[Article], before_id: int | None, limit: int) -> QuerySet[Article]:
+    return (query if before_id is None else query.filter(id__lt=before_id)).order_by("-id")[:limit]
 
 
 def is_liked(*, article_id: int, user_id: int) -> bool:

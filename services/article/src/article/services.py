@@ -27,8 +27,7 @@ from article import audiences, events
 from article.models import Article, Board, Like, Tombstone
 from article.selectors import article_find
 
-# The title of an emptied article. The schema of the events does not allow an empty one.
-EMPTY_TITLE = "[deleted]"
+EMPTY_TITLE = "[deleted]"  # The title of an emptied article. The schema of the events does not allow an empty one.
 
 
 class VersionChanged(Exception):
@@ -75,13 +74,14 @@ def article_create(
     Raises FieldConflict if there is no such board or the key was used for another article, PermissionDenied if the board is for
     staff only, and Throttled if the caller has reached a posting limit.
     """
-    texts = post_texts({"title": title, "content": content, **_known(optional_texts)})
-    article_id, time = next_id(), now()
+    texts = post_texts({"title": title, "content": content, **_require_declared(optional_texts)})
+    article_id = next_id()
+    time = now()
     with unit_of_work():
-        given = (board_id, *texts.values())
-        before = claim(request_key, caller_id=by.id, new_id=article_id, given=given, find=article_find)
-        if before is not None:  # An earlier request with this key has created the article.
-            return before
+        request_data = (board_id, *texts.values())
+        earlier_article = claim(request_key, caller_id=by.id, new_id=article_id, given=request_data, find=article_find)
+        if earlier_article is not None:  # An earlier request with this key has created the article.
+            return earlier_article
         board = Board.objects.filter(id=board_id).first()
         scope = audiences.scope(audience_of(by))
         if board is None or not scope.may_read_board(board_id):
@@ -123,7 +123,7 @@ def article_update(
             raise ArticleLocked(f"article {article_id} was locked by staff")
         if version is not None and article.version != version:
             raise VersionChanged(article)
-        for name, text in {"title": title, "content": content, **_known(optional_texts)}.items():
+        for name, text in {"title": title, "content": content, **_require_declared(optional_texts)}.items():
             if text is not None:
                 setattr(article, name, text)
         article.version += 1
@@ -133,7 +133,7 @@ def article_update(
     return article
 
 
-def _known(texts: dict[str, str]) -> dict[str, str]:
+def _require_declared(texts: dict[str, str]) -> dict[str, str]:
     """Return the texts. Raises TypeError for an undeclared name, which would otherwise be dropped without a word."""
     if unknown := texts.keys() - set(POST_TEXTS):
         raise TypeError(f"{', '.join(sorted(unknown))}: not a text of a post; declare it in board_events.fields")
@@ -149,7 +149,7 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
     with unit_of_work():
         article = article_for_update(article_id)
         if article.writer_id != by.id and not by.is_staff:
-            audiences.require_readable(article, by)
+            audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author and staff may delete an article")
         erase(article)
         if article.writer_id != by.id:
@@ -165,13 +165,13 @@ def article_empty(*, article_id: int, by: Caller) -> None:
     with unit_of_work():
         article = article_for_update(article_id)
         if article.writer_id != by.id:
-            audiences.require_readable(article, by)
+            audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author may empty an article")
-        emptied = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
-        # Already emptied. Deleting an account repeats this call, and must not undo a pin that staff have set in between.
-        if all(getattr(article, name) == text for name, text in emptied.items()):
+        empty_texts = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
+        # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
+        if all(getattr(article, name) == text for name, text in empty_texts.items()):
             return
-        for name, text in emptied.items():
+        for name, text in empty_texts.items():
             setattr(article, name, text)
         article.modified_at = now()
         article.version += 1
@@ -208,7 +208,7 @@ def decision_record(decision: Decision) -> None:
 
 
 def erase(article: Article) -> None:
-    """Delete an article and its likes, leave a tombstone, and publish `article.deleted`.
+    """Delete an article and its likes, leave a `Tombstone` row that records the deletion, and publish `article.deleted`.
 
     The caller must hold the article's row lock (`article_for_update`). Otherwise a concurrent edit could get the same version as
     the deletion, and consumers would ignore whichever event came second.
@@ -226,7 +226,7 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
     transaction. The new count and version are computed in Python from the loaded values. Without the lock, two concurrent likes
     would both write the same numbers, and one like would not be counted.
     """
-    changed = _set(article, user_id, liked=liked)
+    changed = _write_like_row(article, user_id, liked=liked)
     if changed:
         article.like_count += 1 if liked else -1
         article.like_version += 1
@@ -235,7 +235,8 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
     return changed
 
 
-def _set(article: Article, user_id: int, *, liked: bool) -> bool:
+def _write_like_row(article: Article, user_id: int, *, liked: bool) -> bool:
+    """Create or delete the like, and return whether a row was created or deleted."""
     if liked:
         return Like.objects.get_or_create(article=article, user_id=user_id, defaults={"created_at": now()})[1]
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0

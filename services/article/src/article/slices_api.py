@@ -63,9 +63,9 @@ class SliceView(APIView):
         """Public articles of a board, of a writer or of everybody, the newest or the most liked first."""
         query = dict(query_of(request, SliceQuery))
         limit, whole = query.pop("limit"), query.pop("view") == FULL
-        found: Any = selectors.article_slice(limit=limit + 1, whole=whole, scope=scope_of(request), **query)
+        articles: Any = selectors.article_slice(limit=limit + 1, whole=whole, scope=scope_of(request), **query)
         output = ArticleItemOutput if whole else ShortItemOutput
-        return Response({"items": output(found[:limit], many=True).data, "has_more": len(found) > limit})
+        return Response({"items": output(articles[:limit], many=True).data, "has_more": len(articles) > limit})
 
 
 class TotalView(APIView):

@@ -1,8 +1,8 @@
 """Lists and removes everything that one person wrote or liked: for the data export, account deletion and moderation.
 
 Every function raises PermissionDenied unless the caller is that person or staff. Removal works in batches, and the caller repeats
-the request until nothing remains. A removal by staff is a `decision` in the moderation `log`, and batches within
-`log.REPEATED_WITHIN` share one entry. `unit_of_work` is a transaction that also saves the Kafka events of its changes.
+the request until nothing remains. A removal by staff is a `decision` in the moderation `log`, recorded only once
+for batches in quick succession. `unit_of_work` is a transaction that also saves the Kafka events of its changes.
 """
 
 from board_rules.decisions import log
@@ -13,38 +13,37 @@ from servicekit.rest.identity import Caller
 from article.models import Article, Like
 from article.services import decision_record, erase, like_store
 
-# How many rows one transaction removes. It is small, because other writers wait for that transaction's locks.
-BATCH = 50
+BATCH = 50  # How many rows one transaction removes. It is small, because other writers wait for that transaction's locks.
 
 
 def articles_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int, containing: str = "") -> list[Article]:
     """Return a page of the person's articles, hidden ones too, newest first. `containing` filters by a part of the content."""
     _require_access(writer_id, by)
-    found = Article.objects.filter(writer_id=writer_id)
+    articles = Article.objects.filter(writer_id=writer_id)
     if containing:
-        found = found.filter(content__contains=containing)
-    return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
+        articles = articles.filter(content__contains=containing)
+    return list((articles if before_id is None else articles.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 
 def likes_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int) -> list[Like]:
     """Return a page of the person's likes, those of the newest articles first. `before_id` is an article's id."""
     _require_access(writer_id, by)
-    found = Like.objects.filter(user_id=writer_id)
-    return list((found if before_id is None else found.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
+    likes = Like.objects.filter(user_id=writer_id)
+    return list((likes if before_id is None else likes.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
 
 
 def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
     """Delete a batch of articles, the newest first. Returns how many were removed, and how many remain."""
     _require_access(writer_id, by)
     decision = log.draft("remove_articles", log.USER, writer_id, staff_id=by.id, reason=reason)
-    written = Article.objects.filter(writer_id=writer_id)
+    articles = Article.objects.filter(writer_id=writer_id)
     with unit_of_work():
-        batch = list(written.select_for_update().order_by("-id")[:BATCH])
+        batch = list(articles.select_for_update().order_by("-id")[:BATCH])
         if batch and by.id != writer_id and not log.is_repeated(decision):
             decision_record(decision)
         for article in batch:
             erase(article)
-    return len(batch), written.count()
+    return len(batch), articles.count()
 
 
 def likes_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:

@@ -41,10 +41,10 @@ class ArticlesView(APIView):
         """The articles of a person, hidden ones too, newest first. For that person and staff."""
         query = query_of(request, WriterQuery)
         size = query["page_size"]
-        found = writers.articles_by(
+        articles = writers.articles_by(
             writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1, containing=query["containing"]
         )
-        return Response(StateListOutput(listed(*page(found, size, lambda article: str(article.id)))).data)
+        return Response(StateListOutput(listed(*page(articles, size, lambda article: str(article.id)))).data)
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
@@ -61,8 +61,8 @@ class LikesView(APIView):
         """The likes of a person, those of the newest articles first. For that person and staff."""
         query = query_of(request, ArticlePageQuery)
         size = query["page_size"]
-        found = writers.likes_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
-        return Response(LikeListOutput(listed(*page(found, size, lambda like: str(like.article_id)))).data)
+        likes = writers.likes_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
+        return Response(LikeListOutput(listed(*page(likes, size, lambda like: str(like.article_id)))).data)
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:

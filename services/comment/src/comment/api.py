@@ -2,6 +2,7 @@
 
 Comments are stored without their articles, so the views first check through `articles` that the caller may read the article.
 `scope_of(request)` says which boards the caller may read. Thread order, by `Comment.path`, puts replies after their parent.
+A `Thread` row has an article's comment count, and a `comment_version` that is 0 if the article never had a comment.
 """
 
 import hashlib
@@ -138,7 +139,7 @@ def _require_writable(request: Request, article_id: int) -> None:
     articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=caller_of(request).is_staff)
 
 
-def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
+def _accessible_comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
     """Return the comment if the caller may access its article. A comment of a private article looks like a missing one."""
     comment = selectors.comment_get(comment_id)
     try:
@@ -178,33 +179,35 @@ class CommentsView(APIView):
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
         articles.require(article_id, token_of(request), scope_of(request))
-        # The ETags are computed before the comments are read, so that a tag is never newer than its page.
-        for_all, for_this_caller = _etags(request, article_id)
-        if (known := request.META.get("HTTP_IF_NONE_MATCH")) in (for_all, for_this_caller):
-            return HttpResponseNotModified(headers={"ETag": known})
-        found = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
-        items, next_cursor = page(found, size, lambda comment: comment.path)
+        # The ETags are computed before the comments are read, so that a concurrent change cannot tag an old page as new.
+        shared_tag, caller_tag = _etags(request, article_id)
+        if (client_tag := request.META.get("HTTP_IF_NONE_MATCH")) in (shared_tag, caller_tag):
+            return HttpResponseNotModified(headers={"ETag": client_tag})
+        comments = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
+        items, next_cursor = page(comments, size, lambda comment: comment.path)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
-        tag = for_this_caller if any(comment.hidden_reason for comment in items) else for_all
+        tag = caller_tag if any(comment.hidden_reason for comment in items) else shared_tag
         return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
 
 
 def _etags(request: Request, article_id: int) -> tuple[str, str]:
     """Return two ETags of a page: a shared one, and a per-caller one for pages with hidden comments, which differ by reader."""
     reader = reader_of(request)
-    state = f"{request.META['QUERY_STRING']} {selectors.thread_state(article_id)}"
+    state = f"{request.META['QUERY_STRING']} {selectors.thread_state(article_id)}"  # Changes whenever a comment changes.
     digest = hashlib.sha256(state.encode()).hexdigest()[:32]
-    return f'"{digest}"', f'"{digest}-{reader.id}-{reader.is_staff:d}"' if reader is not None else f'"{digest}-guest"'
+    reader_suffix = f"{reader.id}-{reader.is_staff:d}" if reader is not None else "guest"
+    return f'"{digest}"', f'"{digest}-{reader_suffix}"'
 
 
 class StatesView(APIView):
     @extend_schema(operation_id="comments_states", parameters=[StatesQuery], responses=StateListOutput)
     def get(self, request: Request) -> Response:
         """Return the comments with these ids that are not deleted and that the caller may read."""
-        found, reader = selectors.comments_by_id(query_of(request, StatesQuery)["ids"]), reader_of(request)
-        readable = articles.readable((comment.article_id for comment in found), token_of(request), scope_of(request))
-        items = [comment for comment in found if comment.article_id in readable and selectors.may_read(comment, reader)]
+        comments = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
+        reader = reader_of(request)
+        readable_ids = articles.readable((comment.article_id for comment in comments), token_of(request), scope_of(request))
+        items = [comment for comment in comments if comment.article_id in readable_ids and selectors.may_read(comment, reader)]
         return Response(for_caller(request, StateListOutput, {"items": items}))
 
 
@@ -213,13 +216,13 @@ class CommentView(APIView):
 
     @extend_schema(responses=CommentOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        return Response(for_caller(request, CommentOutput, _comment(request, comment_id)))
+        return Response(for_caller(request, CommentOutput, _accessible_comment(request, comment_id)))
 
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
         fields = CommentUpdateInput.read(request)
-        _comment(request, comment_id, to_write=True)
+        _accessible_comment(request, comment_id, to_write=True)
         try:
             comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **fields)
         except services.VersionChanged as changed:
@@ -232,9 +235,9 @@ class CommentView(APIView):
         try:
             services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
         except PermissionDenied:
-            # A 403 would confirm that a private comment exists.
+            # A 403 would confirm that a private comment exists, so this check raises NotFound instead. Otherwise the 403 stands.
             with suppress(ArticleGone, ArticleHidden):
-                _comment(request, comment_id)
+                _accessible_comment(request, comment_id)
             raise
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -244,7 +247,7 @@ class PlaceView(APIView):
 
     @extend_schema(parameters=[PageQuery], responses=PlaceOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        comment = _comment(request, comment_id)
+        comment = _accessible_comment(request, comment_id)
         path = selectors.path_before_page_of(comment, query_of(request, PageQuery)["page_size"])
         return Response(PlaceOutput({"article_id": comment.article_id, "cursor": path}).data)
 
@@ -256,9 +259,10 @@ class FirstView(APIView):
         query = query_of(request, FirstQuery)
         articles.require(article_id, token_of(request), scope_of(request))
         since = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=query["since"])
-        found = selectors.first_comment_since(article_id, since, after_path=query["cursor"], reader=reader_of(request))
-        path = selectors.path_before_page_of(found, query["page_size"]) if found is not None else None
-        return Response(FirstOutput({"article_id": article_id, "comment_id": found and found.id, "cursor": path}).data)
+        comment = selectors.first_comment_since(article_id, since, after_path=query["cursor"], reader=reader_of(request))
+        path = selectors.path_before_page_of(comment, query["page_size"]) if comment is not None else None
+        comment_id = comment.id if comment is not None else None
+        return Response(FirstOutput({"article_id": article_id, "comment_id": comment_id, "cursor": path}).data)
 
 
 class LastView(APIView):
@@ -287,9 +291,9 @@ class CountsView(APIView):
     def get(self, request: Request) -> Response:
         threads = selectors.threads_get(query_of(request, CountsQuery)["ids"])
         scope = scope_of(request)
-        # An empty thread is checked too if its article may be private. Otherwise `withheld` would reveal that it has comments.
-        checked = [thread.article_id for thread in threads if thread.comment_version or not scope.sees_all]
-        access = articles.access(checked, token_of(request), scope)
+        # Empty threads need no check, unless the article may be private: then `withheld` must not depend on having comments.
+        ids_to_check = [thread.article_id for thread in threads if thread.comment_version or not scope.sees_all]
+        access = articles.access(ids_to_check, token_of(request), scope)
         items = [_count(thread, access.get(thread.article_id, Access.OPEN)) for thread in threads]
         return Response(CountListOutput({"items": items}).data)
 

@@ -64,8 +64,8 @@ class Articles:
     """The client that looks up `Access` to articles. `authorization` is the caller's Authorization header, or None."""
 
     def __init__(self) -> None:
-        self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
-        self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)
+        self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)  # An HTTP client for the other services.
+        self._breaker = CircuitBreaker(failures_max=1, open_seconds=CIRCUIT_OPEN_SECONDS, half_open=False)
         self._closed: dict[int, Access] = {}  # The last known access to articles that are not OPEN, for use during outages.
 
     def require(
@@ -90,53 +90,54 @@ class Articles:
 
     def readable(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> set[int]:
         """Return the ids of the articles whose comments the caller may read."""
-        return {key for key, access in self.access(article_ids, authorization, scope).items() if access.may_read}
+        return {article_id for article_id, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
     def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
         """Return the access to up to 100 articles. One that never existed is OPEN, unless any board is private to `scope`."""
-        wanted = set(article_ids)
-        response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
-        found = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
-        missing = wanted - found.keys()
-        if not scope.sees_all:
-            if missing and response is None:
+        ids = set(article_ids)
+        response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", ids, authorization)
+        access_by_id = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
+        missing_ids = ids - access_by_id.keys()
+        if not scope.sees_all:  # Some board is private to the caller, so nothing may be guessed from read-view or the cache.
+            if missing_ids and response is None:
                 raise Unavailable("the article service does not say who may read these articles")
-            deleted = scope.readable(missing)  # The scope knows the boards of deleted articles too.
-            return found | {key: Access.GONE if key in deleted else Access.PRIVATE for key in missing}
-        # Without credentials, read-view shows all articles only if the whole site is public.
-        reader = None if scope.policy.is_public else authorization
-        view = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
-        if view is not None:
+            deleted_ids = scope.readable(missing_ids)  # A missing article that is on a readable board must have been deleted.
+            return access_by_id | {key: Access.GONE if key in deleted_ids else Access.PRIVATE for key in missing_ids}
+        # Ask read-view about the missing articles. It needs the caller's credentials only if part of the site is private.
+        view_authorization = None if scope.policy.is_public else authorization
+        view_response = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing_ids, view_authorization, view=SHORT)
+        if view_response is not None:
             # read-view reports hidden articles as deleted. An article that it has and the article service lacks is deleted too.
-            gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
+            stale_ids = [item["id"] for item in view_response["items"]] if response is not None else []
+            gone_ids = view_response["deleted"] + stale_ids
             # read-view may lag or be empty, so only the article service can reopen an article that is cached as closed.
-            from_view = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
-            found |= {
-                key: Access.GONE if str(key) in gone else self._closed.get(key, from_view.get(key, Access.OPEN))
-                for key in missing
-            }
-        else:
-            found |= {key: Access.GONE if response is not None else self._closed.get(key, Access.OPEN) for key in missing}
-        self._cache(found)
-        return found
+            view_access = {int(item["id"]): _open_or_locked(item) for item in view_response["items"]}
+            for article_id in missing_ids:
+                last_known_access = self._closed.get(article_id, view_access.get(article_id, Access.OPEN))
+                access_by_id[article_id] = Access.GONE if str(article_id) in gone_ids else last_known_access
+        else:  # Without read-view, an article that the article service lacks is deleted. With both down, use the cache.
+            for article_id in missing_ids:
+                access_by_id[article_id] = Access.GONE if response is not None else self._closed.get(article_id, Access.OPEN)
+        self._cache(access_by_id)
+        return access_by_id
 
     def _fetch(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
         """Return the response's body, or None if there are no ids or the service does not respond."""
-        began = time.monotonic()
+        start_time = time.monotonic()
         if not ids or self._breaker.is_open(url):
             return None
         try:
             return self._neighbours.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
         except Unavailable as error:
             log.warning("the state of articles is not known first hand: %s", error)
-            if time.monotonic() - began >= TIMEOUT_SECONDS:
+            if time.monotonic() - start_time >= TIMEOUT_SECONDS:  # A quick failure delays nobody, so only timeouts count.
                 self._breaker.record_failure(url)
             return None
 
-    def _cache(self, found: dict[int, Access]) -> None:
+    def _cache(self, access_by_id: dict[int, Access]) -> None:
         if len(self._closed) > CACHE_ENTRIES_MAX:
             self._closed = {}
-        for article_id, access in found.items():
+        for article_id, access in access_by_id.items():
             if access == Access.OPEN:
                 self._closed.pop(article_id, None)
             else:

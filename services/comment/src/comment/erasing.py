@@ -1,4 +1,4 @@
-"""Deletes the comments of deleted articles, which nobody can reach, so that the purge of deleted texts erases them from disk."""
+"""Deletes the comments of deleted articles, which nobody can reach, before a purge erases all deleted texts from disk."""
 
 from contextlib import suppress
 from datetime import datetime
@@ -19,38 +19,44 @@ TIMEOUT_SECONDS = 20.0
 
 def delete_orphans(began: datetime) -> None:
     """The hook that a purge calls with its start time, which is not needed here. Raises NotErased if a service is down."""
-    neighbours, last = Neighbours(1, TIMEOUT_SECONDS, as_service=True), -1  # An HTTP client for the other services.
-    threads = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
-    while ids := list(threads.filter(article_id__gt=last)[:PAGE_SIZE]):
-        last = ids[-1]
+    neighbours = Neighbours(1, TIMEOUT_SECONDS, as_service=True)  # An HTTP client for the other services.
+    last_id = -1
+    article_ids = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
+    while ids := list(article_ids.filter(article_id__gt=last_id)[:PAGE_SIZE]):
+        last_id = ids[-1]
         try:
-            deleted = _deleted(neighbours, ids)
+            deleted_ids = _deleted_article_ids(neighbours, ids)
         except Unavailable as error:
             raise NotErased(f"it is not known which articles are deleted: {error}") from error
-        for article_id in deleted:
+        for article_id in deleted_ids:
             _delete_thread(article_id)
 
 
-def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
-    """Return the deleted ids: missing in the article service (or never created), and also reported as gone (or hidden)."""
+def _deleted_article_ids(neighbours: Neighbours, ids: list[int]) -> list[int]:
+    """Return the ids of the articles that the article service lacks, and that a service also reports as gone.
+
+    Neither sign is enough alone: a missing article may never have existed, and the reports list hidden articles as gone too.
+    """
     url = f"{settings.ARTICLE_URL}/v1/articles/access"
     response = neighbours.get(url, ids=",".join(map(str, ids)))
     if response is None:
         raise Unavailable(f"404 at {url}")
-    missing = set(ids) - {int(item["id"]) for item in response["items"]}
-    if not missing:
+    missing_ids = set(ids) - {int(item["id"]) for item in response["items"]}
+    if not missing_ids:
         return []
-    asked = ",".join(map(str, sorted(missing)))
-    # Ask both: a busy read-view omits articles evicted from its cache, and the article service has no record of old deletions.
-    view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=asked, view=SHORT) or {"deleted": []}
-    gone = neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/gone", ids=asked) or {"items": []}
-    return sorted(missing & set(map(int, [*view["deleted"], *gone["items"]])))
+    ids_parameter = ",".join(map(str, sorted(missing_ids)))
+    # Ask both services: read-view (a cache of articles) may omit evicted ones, and the article service lacks old deletions.
+    view_response = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=ids_parameter, view=SHORT) or {"deleted": []}
+    gone_response = neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/gone", ids=ids_parameter) or {"items": []}
+    return sorted(missing_ids & set(map(int, [*view_response["deleted"], *gone_response["items"]])))
 
 
 def _delete_thread(article_id: int) -> None:
-    """Delete an article's comments and publish their events. Replies go first, so that no parent stays as a placeholder."""
-    living = Comment.objects.filter(article_id=article_id, deleted=False).order_by("-path").values_list("id", "writer_id")
-    while comments := list(living[:PAGE_SIZE]):
+    """Delete an article's comments and publish their events. Replies go first, since a comment with replies keeps its row."""
+    undeleted_comments = (
+        Comment.objects.filter(article_id=article_id, deleted=False).order_by("-path").values_list("id", "writer_id")
+    )
+    while comments := list(undeleted_comments[:PAGE_SIZE]):
         for comment_id, writer_id in comments:
-            with suppress(NotFound):
+            with suppress(NotFound):  # Each comment is deleted in its author's name, which adds nothing to the moderation log.
                 comment_delete(comment_id=comment_id, by=Caller(writer_id, name="", is_staff=False))

@@ -1,7 +1,8 @@
 """Builds the Kafka events of this service from its model instances. Their schemas are in `board_events`.
 
-The event of a hidden comment is always `comment.deleted`, which has no text. `thread` has the article's comment count, and the
-version by which consumers order its events. A republish sends `counted`. A `Decision` is an entry of the moderation log.
+Consumers must not keep a text that staff have hidden, so the event of a hidden comment is always `comment.deleted`. `thread` has
+the article's comment count, and the version by which consumers order its events (the `aggregate`). `counted` is sent only when
+the database's state is republished to Kafka. A `Decision` is an entry of the moderation log; it never changes, so has version 1.
 """
 
 from typing import Any

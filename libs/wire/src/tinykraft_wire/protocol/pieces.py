@@ -1,6 +1,7 @@
 """Encodes a Kafka message with a long array piece by piece, so that an event loop can do other work in between.
 
-The result is that of `codec.encode`. Only an array of the message itself is divided, not one inside its elements.
+The result is that of `codec.encode`. Only an array of the message itself is divided, not one inside its elements. A compiled
+encoder appends bytes to the last buffer of the list `parts`, and starts a new buffer only around record batches.
 """
 
 from collections.abc import Generator, Iterator
@@ -14,7 +15,7 @@ from tinykraft_wire.protocol.types import Buffer, Field
 
 
 class _Gap:
-    """A placeholder for an array: the encoder writes its length, and it records where the elements would begin."""
+    """Stands in for an array. The encoder writes the length and then iterates, which yields nothing but notes the position."""
 
     def __init__(self, length: int, parts: list[Any]) -> None:
         self._length = length
@@ -31,7 +32,7 @@ class _Gap:
 
 @cache
 def _arrays(cls: type[Message], version: int) -> tuple[Field, ...]:
-    """The arrays of structs that this version has."""
+    """Return this version's untagged arrays of structs. For an array of scalars, `element` is a type name instead of a class."""
     arrays = (field for field in cls.FIELDS if field.kind == "array" and not isinstance(field.element, str))
     return tuple(field for field in arrays if version in field.versions and field.tag is None)
 
@@ -46,18 +47,20 @@ def long_array(message: Message, version: int, length_min: int) -> Field | None:
 
 def encode_in_pieces(message: Message, version: int, array: Field, piece_length: int) -> Generator[None, None, list[Buffer]]:
     """Encode a message, yielding after every `piece_length` elements of `array`, which comes from `long_array`."""
-    cls, elements = type(message), getattr(message, array.name)
+    cls = type(message)
+    elements = getattr(message, array.name)
     parts: list[Any] = [bytearray()]
-    outline, gap = copy(message), _Gap(len(elements), parts)
+    outline = copy(message)  # Encode the message with a gap for the elements, then encode the elements into that gap.
+    gap = _Gap(len(elements), parts)
     setattr(outline, array.name, gap)
     compiler.compile_encoder(cls, version)(outline, parts)
     # The message without the elements is one buffer: only record batches start another, and those occur only inside arrays.
-    (around,) = parts
-    parts = [around[: gap.position]]
+    (outline_bytes,) = parts
+    parts = [outline_bytes[: gap.position]]
     encoder = compiler.compile_encoder(array.element, version, cls.is_flexible(version))
     for number, element in enumerate(elements, 1):
         encoder(element, parts)
         if number % piece_length == 0:
             yield
-    parts[-1] += around[gap.position :]
+    parts[-1] += outline_bytes[gap.position :]
     return parts

@@ -15,8 +15,7 @@ Buffer = bytes | bytearray | memoryview
 Records = Buffer | Sequence[Buffer | Sized]
 UUID = uuid.UUID
 ZERO_UUID = uuid.UUID(int=0)
-# The upper end of an open range such as "9+".
-VERSION_MAX = 32767
+VERSION_MAX = 32767  # The upper end of an open range such as "9+".
 
 
 def uuid_to_base64(value: uuid.UUID) -> str:
@@ -138,7 +137,7 @@ _RANGES: dict[str, Versions] = {"0+": ALL, "none": NEVER}
 
 
 def _range(text: str) -> Versions:
-    found = _RANGES.get(text)
-    if found is None:
-        found = _RANGES[text] = Versions(text)
-    return found
+    versions = _RANGES.get(text)
+    if versions is None:
+        versions = _RANGES[text] = Versions(text)
+    return versions

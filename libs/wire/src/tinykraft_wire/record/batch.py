@@ -17,11 +17,9 @@ Buffer = bytes | bytearray | memoryview
 MAGIC = 2
 HEADER_SIZE = 61
 HEADER_BYTES = HEADER_SIZE
-# The size of the base offset and the length field, which `batch_length` does not count.
-LOG_OVERHEAD = 12
+LOG_OVERHEAD = 12  # The size of the base offset and the length field, which `batch_length` does not count.
 MAGIC_POSITION = 16
-# Where the checksummed part begins: the attributes.
-CRC_START = 21
+CRC_START = 21  # Where the checksummed part begins: the attributes.
 # The smallest batch length of any format version, as in Kafka. A smaller one means that the bytes are not a log.
 RECORD_OVERHEAD_MIN = 14
 
@@ -85,7 +83,6 @@ class BatchHeader(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The length of the whole batch in bytes, including its header."""
         return self.batch_length + LOG_OVERHEAD
 
     @property

@@ -19,9 +19,8 @@ DECOMPRESSED_BYTES_MAX = 128 << 20
 # The first output buffer is this multiple of the compressed size, but at least _GUESS_BYTES_MIN.
 _GUESS_FACTOR = 4
 _GUESS_BYTES_MIN = 64 << 10
-# The text in cramjam's error when the output buffer is too small.
-_NO_ROOM = "write whole buffer"
-# snappy-java's frame: magic, version, compatible version, then blocks with a length each.
+_NO_ROOM = "write whole buffer"  # The text in cramjam's error when the output buffer is too small.
+# The frame of Xerial's snappy-java: magic, version, compatible version, then blocks with a length each.
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
 _XERIAL_BLOCK_BYTES = 32 << 10
@@ -155,13 +154,14 @@ def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:
     parts = []
     position, total = len(_XERIAL_HEADER), 0
     while position < len(data):
-        end = position + 4 + int.from_bytes(data[position : position + 4], "big")
-        if position + 4 > len(data) or end > len(data):
+        start = position + 4  # Each block is preceded by its length in four bytes.
+        end = start + int.from_bytes(data[position:start], "big")
+        if start > len(data) or end > len(data):
             raise CompressionError(f"snappy data ends within the block at byte {position}")
-        total += _snappy_length(data[position + 4 : end])
+        total += _snappy_length(data[start:end])
         if total > limit_bytes:
             raise _too_large(limit_bytes)
-        parts.append(bytes(cramjam.snappy.decompress_raw(data[position + 4 : end])))
+        parts.append(bytes(cramjam.snappy.decompress_raw(data[start:end])))
         position = end
     return b"".join(parts)
 

@@ -8,8 +8,7 @@ from tinykraft_wire.record.batch import BatchHeader, Buffer
 from tinykraft_wire.record.builder import ControlType, build_control_batch, control_type
 from tinykraft_wire.record.records import InvalidRecord, iter_records
 
-# The two-byte version that precedes a marker's value.
-_VERSION = b"\x00\x00"
+_VERSION = b"\x00\x00"  # The two-byte version that precedes a marker's value.
 
 
 class Marker(NamedTuple):

@@ -25,10 +25,9 @@ except ImportError as error:
 
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 VALID_DAYS = 365
-# A certificate is valid from a day before it is issued, to allow for clock skew.
-BACKDATED = timedelta(days=1)
+BACKDATED = timedelta(days=1)  # A certificate is valid from a day before it is issued, to allow for clock skew.
 _PEM = serialization.Encoding.PEM
-# The identifier of pkcs8ShroudedKeyBag (RFC 7292) in DER.
+# In a PKCS12 store, the encrypted key follows these bytes: the identifier of pkcs8ShroudedKeyBag (RFC 7292) in DER.
 _KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
 
 
@@ -106,11 +105,12 @@ class CertificateAuthority:
             builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
         certificate = builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
         key_text = _key_text(key, password)
-        stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)  # Percent-encode what is unsafe in a file name.
+        stem = re.sub(r"[^\w.-]", lambda match: f"%{ord(match[0]):02x}", name)  # Percent-encode what is unsafe in a file name.
         paths = [self.directory / f"{stem}.{ending}" for ending in ("pem", "cert.pem", "key.pem")]
         for path, content in zip(paths, (key_text + certificate, certificate, key_text), strict=True):
             write_private(path, content)
-        return Certificate(owner.rfc4514_string(), paths[0], paths[1], paths[2], self.path)
+        combined_path, certificate_path, key_path = paths
+        return Certificate(owner.rfc4514_string(), combined_path, certificate_path, key_path, self.path)
 
     def _builder(self, subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
         """Start a certificate with the subject and authority key identifiers, which Python requires since 3.13."""
@@ -128,10 +128,10 @@ class CertificateAuthority:
 def _kept_key(path: Path) -> ec.EllipticCurvePrivateKey:
     """Load the stored key, or generate and store a new one if it is missing or damaged."""
     with suppress(FileNotFoundError, ValueError):
-        found = serialization.load_pem_private_key(path.read_bytes(), None)
-        if isinstance(found, ec.EllipticCurvePrivateKey):
+        stored_key = serialization.load_pem_private_key(path.read_bytes(), None)
+        if isinstance(stored_key, ec.EllipticCurvePrivateKey):
             path.chmod(0o600)
-            return found
+            return stored_key
     key = ec.generate_private_key(ec.SECP256R1())
     write_private(path, key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
     return key
@@ -149,8 +149,8 @@ def _key_text(key: ec.EllipticCurvePrivateKey, password: str) -> bytes:
     encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(password.encode())
     bag = pkcs12.serialize_key_and_certificates(None, key, None, None, encryption).partition(_KEY_BAG)[2]
     # The key follows a DER header of three bytes: a tag, 0x81 ("one length byte follows"), and the key's length.
-    encrypted = bag[3 : 3 + bag[2]]
-    lines = textwrap.fill(base64.b64encode(encrypted).decode(), 64)
+    encrypted_key = bag[3 : 3 + bag[2]]
+    lines = textwrap.fill(base64.b64encode(encrypted_key).decode(), 64)
     return f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{lines}\n-----END ENCRYPTED PRIVATE KEY-----\n".encode()
 
 

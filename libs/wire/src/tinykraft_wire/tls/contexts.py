@@ -33,10 +33,10 @@ def client_context(settings: Mapping[str, str], stores: Stores | None = None) ->
     if algorithm.lower() not in ("https", ""):
         raise TlsConfigError(f"{IDENTIFICATION}={algorithm} is not allowed: it takes https, or nothing")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = bool(algorithm)
+    context.check_hostname = bool(algorithm)  # As in Java, an empty value turns the check off.
     _configure(context, settings, stores or pem_of(settings))
     if settings.get("ssl.protocol") == "TLSv1.2" and context.minimum_version == ssl.TLSVersion.TLSv1_2:
-        context.maximum_version = ssl.TLSVersion.TLSv1_2
+        context.maximum_version = ssl.TLSVersion.TLSv1_2  # In Java, this setting is the highest version that a client offers.
     return context
 
 
@@ -76,6 +76,7 @@ def listed(settings: Mapping[str, str], name: str) -> list[str]:
 
 
 def _choose_algorithms(context: ssl.SSLContext, settings: Mapping[str, str]) -> None:
+    """Set the cipher suites and the range of TLS versions. A version for which no suite is listed is switched off."""
     names = listed(settings, PROTOCOLS) or list(_VERSIONS)
     versions = {_VERSIONS[name] for name in names if name in _VERSIONS}
     if not versions or set(names).difference(_VERSIONS, _RETIRED):

@@ -14,8 +14,7 @@ from tinykraft_wire.protocol.types import Buffer
 RECORD_BYTES = 16 * 1024
 SEALED_RECORD_BYTES = RECORD_BYTES + 2048 + 5  # Encryption adds up to 2048 bytes, and the record's header has 5.
 PIECE_BYTES = 4 * RECORD_BYTES
-# A handshake in memory needs three rounds at most.
-ROUNDS_MAX = 10
+ROUNDS_MAX = 10  # The limit of round trips in `try_handshake`. It is generous: a handshake needs three at most.
 
 
 class TlsSession:
@@ -54,49 +53,50 @@ class TlsSession:
 
     def decrypt(self, data: memoryview, target: memoryview) -> int:
         """Consume all of `data`, decrypt as much as fits into `target`, and return the number of bytes written."""
-        incoming, read = self._incoming, self._ssl.read
-        taken = filled = 0  # The bytes of `data` that OpenSSL has been given, and the bytes written to `target`.
-        size, room = len(data), len(target)
+        incoming, read = self._incoming, self._ssl.read  # Looked up once, for speed.
+        bytes_in = bytes_out = 0  # The bytes of `data` that OpenSSL has been given, and the bytes written to `target`.
+        data_size, target_size = len(data), len(target)
         try:
-            while filled < room:
-                if taken < size and incoming.pending < SEALED_RECORD_BYTES:
-                    taken += incoming.write(data[taken : taken + PIECE_BYTES])
+            while bytes_out < target_size:
+                # OpenSSL decrypts only whole records, so feed it another piece whenever it may hold less than one.
+                if bytes_in < data_size and incoming.pending < SEALED_RECORD_BYTES:
+                    bytes_in += incoming.write(data[bytes_in : bytes_in + PIECE_BYTES])
                 try:
-                    count: int = read(room - filled, target[filled:])  # type: ignore[assignment]
-                except ssl.SSLWantReadError:
-                    if taken == size:
+                    count: int = read(target_size - bytes_out, target[bytes_out:])  # type: ignore[assignment]
+                except ssl.SSLWantReadError:  # The next record is incomplete.
+                    if bytes_in == data_size:
                         break
                     continue
-                if not count:
+                if not count:  # The peer has sent close_notify.
                     self.ended = True
-                    return filled
-                filled += count
-                if taken == size and not incoming.pending:
+                    return bytes_out
+                bytes_out += count
+                if bytes_in == data_size and not incoming.pending:  # No input is left, so another read would only raise.
                     break
-        except ssl.SSLZeroReturnError:
+        except ssl.SSLZeroReturnError:  # OpenSSL's other way to report close_notify.
             self.ended = True
-            return filled
-        if taken < size:
-            incoming.write(data[taken:])  # OpenSSL keeps the rest for the next call.
-        return filled
+            return bytes_out
+        if bytes_in < data_size:
+            incoming.write(data[bytes_in:])  # OpenSSL keeps the rest for the next call.
+        return bytes_out
 
     def encrypt(self, parts: Iterable[Buffer]) -> Iterator[bytes]:
         """Yield the encrypted parts in pieces of about `PIECE_BYTES`. Small parts share a record; large ones are not copied."""
-        small: list[Buffer] = []
-        size = 0
+        small_parts: list[Buffer] = []
+        small_bytes = 0
         for part in parts:
-            if small and size + len(part) > PIECE_BYTES:
-                yield self._encrypt_piece(b"".join(small))
-                small, size = [], 0
+            if small_parts and small_bytes + len(part) > PIECE_BYTES:
+                yield self._encrypt_piece(b"".join(small_parts))
+                small_parts, small_bytes = [], 0
             if len(part) < PIECE_BYTES:
-                small.append(part)
-                size += len(part)
+                small_parts.append(part)
+                small_bytes += len(part)
                 continue
             view = memoryview(part)
             for start in range(0, len(view), PIECE_BYTES):
                 yield self._encrypt_piece(view[start : start + PIECE_BYTES])
-        if size:
-            yield self._encrypt_piece(b"".join(small))
+        if small_bytes:
+            yield self._encrypt_piece(b"".join(small_parts))
 
     def _encrypt_piece(self, piece: Buffer) -> bytes:
         written = self._ssl.write(piece)
@@ -115,9 +115,9 @@ def try_handshake(client: ssl.SSLContext, server: ssl.SSLContext) -> None:
     """Run a handshake in memory. Raises `ssl.SSLError` if it fails. The client must not check host names."""
     client_side, server_side = TlsSession(client, "localhost"), TlsSession(server)
     for _ in range(ROUNDS_MAX):
-        is_done = client_side.shake_hands()
+        client_is_done = client_side.shake_hands()
         server_side.receive(client_side.take_output())
-        if server_side.shake_hands() and is_done:
+        if server_side.shake_hands() and client_is_done:
             return
         client_side.receive(server_side.take_output())
     raise ssl.SSLError("the handshake does not end")

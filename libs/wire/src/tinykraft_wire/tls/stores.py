@@ -1,7 +1,7 @@
 """Reads Kafka's key stores and trust stores into PEM text, from PEM or PKCS12 files, or from the settings themselves.
 
 A file's content decides its format, not `ssl.keystore.type`, because Java also opens PKCS12 under the default type, JKS. PKCS12
-needs the library cryptography. JKS is rejected with the command that converts it. Source: ``DefaultSslEngineFactory``.
+needs the library cryptography. JKS is rejected with the command that converts it. Follows Kafka's DefaultSslEngineFactory.
 """
 
 import re
@@ -17,11 +17,12 @@ KEY, CHAIN, TRUSTED = "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl
 KEY_PASSWORD, KEY_STORE_PASSWORD, TRUST_STORE_PASSWORD = "ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"
 FILE_BYTES_MAX = 4 * 2**20  # A bundle of all public certificate authorities has 220 kB.
 _BEGIN = "-----BEGIN"
-_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")  # A PEM block: its label and its body.
-# How OpenSSL's older format marks an encrypted key.
+# A PEM block. Group 1 is its label, and group 2 its body, which may have single hyphens, as in the header "DEK-Info".
+_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
+# How OpenSSL's older format marks an encrypted key. Group 1 is the cipher's name and the initialization vector.
 _ENCRYPTION = re.compile(r"Proc-Type:\s*4,ENCRYPTED\s*DEK-Info:\s*([\w-]+,[0-9A-Fa-f]{16,32})")
 _JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}  # By the magic number that starts the file.
-# A PKCS12 file is a DER sequence that begins with the version, 3.
+# A PKCS12 file is a DER sequence (the tag 0x30, and 1 to 5 bytes of length) that begins with the version, 3 (02 01 03).
 _PKCS12 = re.compile(rb"\x30.{1,5}?\x02\x01\x03", re.DOTALL)
 ReadFile = Callable[[str], bytes]
 
@@ -38,7 +39,7 @@ class Stores:
 
 def read_file(path: str) -> bytes:
     with open(path, "rb") as file:
-        return file.read(FILE_BYTES_MAX + 1)
+        return file.read(FILE_BYTES_MAX + 1)  # The extra byte lets the caller detect a file that is too large.
 
 
 def pem_of(settings: Mapping[str, str], read: ReadFile = read_file) -> Stores:
@@ -49,13 +50,15 @@ def pem_of(settings: Mapping[str, str], read: ReadFile = read_file) -> Stores:
 
 
 def _key_store(settings: Mapping[str, str], read: ReadFile) -> tuple[str, str]:
+    """Return the certificate chain and the private key, from a file or from inline settings. Both are empty if none is set."""
     if settings.get(KEY_STORE):
-        if inline := [name for name in (KEY, CHAIN) if settings.get(name)]:
-            raise TlsConfigError(f"{KEY_STORE} and {inline[0]} are both set; leave one out")
+        if inline_settings := [name for name in (KEY, CHAIN) if settings.get(name)]:
+            raise TlsConfigError(f"{KEY_STORE} and {inline_settings[0]} are both set; leave one out")
         key_text = chain_text = _file_as_pem(settings, KEY_STORE, KEY_STORE_PASSWORD, read)
         key_source = chain_source = f"{KEY_STORE}={settings[KEY_STORE]}"
     elif settings.get(KEY) or settings.get(CHAIN):
-        key_text, chain_text, key_source, chain_source = settings.get(KEY, ""), settings.get(CHAIN, ""), KEY, CHAIN
+        key_text, chain_text = settings.get(KEY, ""), settings.get(CHAIN, "")
+        key_source, chain_source = KEY, CHAIN
     else:
         return "", ""
     keys, chain = _blocks(key_text, "PRIVATE KEY"), _blocks(chain_text, "CERTIFICATE")
@@ -82,6 +85,7 @@ def _trust_store(settings: Mapping[str, str], read: ReadFile) -> str:
 
 
 def _file_as_pem(settings: Mapping[str, str], name: str, password_name: str, read: ReadFile) -> str:
+    """Read the file that the setting `name` points to, detect its format, and return its content as PEM text."""
     path = settings[name]
     if _BEGIN in path:
         raise TlsConfigError(f"{name} takes the path of a file; PEM text belongs in {KEY}, {CHAIN} or {TRUSTED}")
@@ -100,7 +104,7 @@ def _file_as_pem(settings: Mapping[str, str], name: str, password_name: str, rea
         )
     if _PKCS12.match(data):
         return _pkcs12_as_pem(data, source, password_name, settings.get(password_name, ""))
-    # Removing the zero bytes turns ASCII text in UTF-16 into plain ASCII.
+    # The file may be saved as UTF-16. PEM has only ASCII characters, so removing the zero bytes converts it.
     text = data.replace(b"\0", b"").decode("latin-1")
     if _BEGIN not in text:
         raise TlsConfigError(f"{source} is {'neither PEM nor PKCS12' if data.strip() else 'empty'}")
@@ -119,12 +123,12 @@ def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) 
             "or convert it to PEM with `openssl pkcs12 -nodes -in FILE`"
         ) from None
     try:
-        key, own, others = pkcs12.load_key_and_certificates(data, password.encode() or None)
+        key, leaf, others = pkcs12.load_key_and_certificates(data, password.encode() or None)
     except ValueError:
         problem = "is wrong, or the file is damaged" if password else "is not set"
         raise TlsConfigError(f"{source} cannot be opened: {password_name} {problem}") from None
-    # A store made with keytool often has its authority twice: in the chain, and as an entry of its own.
-    certificates = dict.fromkeys([own, *others] if own else others)
+    # A store made with keytool often has its authority twice (in the chain, and as an entry), so duplicates are dropped.
+    certificates = dict.fromkeys([leaf, *others] if leaf else others)
     pem = serialization.Encoding.PEM
     key_text = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()) if key else b""
     return (key_text + b"".join(certificate.public_bytes(pem) for certificate in certificates)).decode()
@@ -132,12 +136,12 @@ def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) 
 
 def _blocks(text: str, kind: str) -> list[str]:
     """Return the PEM blocks of a kind, restoring the line breaks that a properties file or a variable may have lost."""
-    found = []
-    for label, written in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):  # A literal backslash-n becomes a line break.
+    blocks = []
+    for label, raw_body in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):  # A literal backslash-n becomes a line break.
         if label.endswith(kind):
-            encryption = _ENCRYPTION.search(written)
+            encryption = _ENCRYPTION.search(raw_body)
             head = f"Proc-Type: 4,ENCRYPTED\nDEK-Info: {encryption[1]}\n\n" if encryption else ""
-            body = re.sub(r"[^A-Za-z0-9+/=]", "", written[encryption.end() :] if encryption else written)
-            lines = "\n".join(re.findall(".{1,64}", body))
-            found.append(f"{_BEGIN} {label}-----\n{head}{lines}\n-----END {label}-----\n")
-    return found
+            body = re.sub(r"[^A-Za-z0-9+/=]", "", raw_body[encryption.end() :] if encryption else raw_body)
+            lines = "\n".join(re.findall(".{1,64}", body))  # PEM wraps its base64 at 64 characters.
+            blocks.append(f"{_BEGIN} {label}-----\n{head}{lines}\n-----END {label}-----\n")
+    return blocks

@@ -1,8 +1,8 @@
 """Reads the subject of an X.509 certificate as Java formats it (RFC 2253), and its subject alternative names.
 
-ACLs name principals in Java's spelling, which has the encoded bytes of attributes that RFC 2253 has no keyword for. Python's
-`ssl` does not give those, so the DER is read here. Nothing is verified: these are certificates that OpenSSL has accepted.
-Source: ``X500Principal.getName``, RFC 5280 4.1.
+Kafka's ACLs name a client by its subject as Java writes it: an attribute without an RFC 2253 keyword appears as its raw bytes in
+hex. Python's `ssl` does not expose those bytes, so the certificate's binary encoding (DER) is parsed here. Nothing is verified,
+because OpenSSL has already accepted the certificate. Source: ``X500Principal.getName``, RFC 5280 4.1.
 """
 
 import re
@@ -39,37 +39,45 @@ class _Item(NamedTuple):
 def subject_of(certificate: bytes) -> str:
     """Return a subject such as `CN=alice,OU=shop,O=Example`. Raises ValueError if the certificate is not in DER."""
     fields = [field for field in _fields(certificate) if field.tag != _VERSION]
-    names = _items(fields[_SUBJECT_AT].content)
+    names = _items(fields[_SUBJECT_AT].content)  # Each is a set of attributes. RFC 2253 lists them from the last to the first.
     return ",".join("+".join(_attribute(attribute) for attribute in _items(name.content)) for name in reversed(names))
 
 
 def alternative_names_of(certificate: bytes) -> frozenset[bytes]:
     """Return the encoded host names and addresses, for comparing only. Raises ValueError if the certificate is malformed."""
     for field in _fields(certificate):
-        for extension in _items(_items(field.content)[0].content) if field.tag == _EXTENSIONS else ():
-            identifier, *_, value = _items(extension.content)
+        if field.tag != _EXTENSIONS:
+            continue
+        for extension in _inner_items(field.content):
+            identifier, *_, value = _items(extension.content)  # The optional flag "critical" is between the two.
             if _dotted(identifier.content) == _ALTERNATIVE_NAMES:
-                return frozenset(name.encoded for name in _items(_items(value.content)[0].content))
+                return frozenset(name.encoded for name in _inner_items(value.content))
     return frozenset()
 
 
 def _fields(certificate: bytes) -> list[_Item]:
     """Return the fields of the certificate's signed part (TBSCertificate)."""
-    return _items(_items(_items(certificate)[0].content)[0].content)
+    return _items(_inner_items(certificate)[0].content)
+
+
+def _inner_items(data: bytes) -> list[_Item]:
+    """Return the elements of the DER sequence with which `data` begins."""
+    return _items(_items(data)[0].content)
 
 
 def _attribute(item: _Item) -> str:
+    """Format an attribute as `CN=escaped text`, or as `type=#hex` if its type has no keyword or its value is not a string."""
     identifier, value = _items(item.content)
-    dotted = _dotted(identifier.content)
-    if dotted not in _KEYWORDS or value.tag not in _ENCODINGS:
-        return f"{_KEYWORDS.get(dotted, dotted)}=#{value.encoded.hex()}"
+    oid = _dotted(identifier.content)
+    if oid not in _KEYWORDS or value.tag not in _ENCODINGS:
+        return f"{_KEYWORDS.get(oid, oid)}=#{value.encoded.hex()}"
     text = _ESCAPED.sub(r"\\\g<0>", value.content.decode(_ENCODINGS[value.tag], "replace")).replace("\0", "\\00")
-    return f"{_KEYWORDS[dotted]}=" + _AT_THE_ENDS.sub(lambda blanks: "".join(f"\\{blank}" for blank in blanks[0]), text)
+    return f"{_KEYWORDS[oid]}=" + _AT_THE_ENDS.sub(lambda blanks: "".join(f"\\{blank}" for blank in blanks[0]), text)
 
 
 def _items(data: bytes) -> list[_Item]:
     """Split DER data into its consecutive values, each of which is a tag, a length and the content."""
-    found, position = [], 0
+    items, position = [], 0
     while position < len(data):
         tag, length = data[position : position + 2]
         start = position + 2
@@ -78,9 +86,9 @@ def _items(data: bytes) -> list[_Item]:
             length = int.from_bytes(data[position + 2 : start])
         if start + length > len(data) or data[position + 1] == 0x80:
             raise ValueError("the certificate is not in DER")
-        found.append(_Item(tag, data[start : start + length], data[position : start + length]))
+        items.append(_Item(tag, data[start : start + length], data[position : start + length]))
         position = start + length
-    return found
+    return items
 
 
 def _dotted(identifier: bytes) -> str:
@@ -88,8 +96,8 @@ def _dotted(identifier: bytes) -> str:
     numbers, number = [], 0
     for byte in identifier:
         number = number << 7 | byte & 0x7F
-        if byte < 0x80:
+        if byte < 0x80:  # The high bit is clear in a number's last byte.
             numbers.append(number)
             number = 0
-    first = min(numbers[0] // 40, 2)
-    return ".".join(map(str, (first, numbers[0] - 40 * first, *numbers[1:])))
+    top_level = min(numbers[0] // 40, 2)  # X is 0, 1 or 2, and after 2, Y may exceed 39.
+    return ".".join(map(str, (top_level, numbers[0] - 40 * top_level, *numbers[1:])))

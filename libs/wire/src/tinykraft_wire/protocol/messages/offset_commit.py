@@ -21,8 +21,6 @@ class OffsetCommitRequestTopic(Struct):
 
 
 class OffsetCommitRequest(Request, key=8, versions="2-10", flexible="8+", listeners=("broker",)):
-    """Offsets to store for a group."""
-
     group_id: str = string()
     generation_id_or_member_epoch: int = int32("1+", default=-1, ignorable=True)
     member_id: str = string("1+", ignorable=True)

@@ -1,7 +1,7 @@
 """The messages of Kafka's OffsetFetch API (key 9), which returns the committed offsets of consumer groups.
 
 Version 2 allows null for all partitions; v7 can ask for stable offsets only; v8 asks for many groups at once; v9 adds the member
-epoch; v10 names topics by id.
+epoch; v10 names topics by id. As in Kafka, structs with singular names (`...Topic`) serve up to v7, and plural ones from v8.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

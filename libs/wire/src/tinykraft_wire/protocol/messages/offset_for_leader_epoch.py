@@ -16,9 +16,7 @@ class OffsetForLeaderTopic(Struct):
 
 
 class OffsetForLeaderEpochRequest(Request, key=23, versions="2-4", flexible="4+", listeners=("broker",)):
-    """Partitions and the epochs to look up."""
-
-    replica_id: int = int32("3+", default=-2, ignorable=True)
+    replica_id: int = int32("3+", default=-2, ignorable=True)  # A follower's broker id; -1 is a consumer, -2 a debugging tool.
     topics: list[OffsetForLeaderTopic] = array(OffsetForLeaderTopic)
 
 

@@ -19,15 +19,11 @@ class LeaderChangeMessage(Record, key=2, versions="0-1", flexible="0+"):
 
 
 class SnapshotHeaderRecord(Record, key=3, versions="0", flexible="0+"):
-    """The first record of a snapshot."""
-
     version: int = int16()
     last_contained_log_timestamp: int = int64()
 
 
 class SnapshotFooterRecord(Record, key=4, versions="0", flexible="0+"):
-    """The last record of a snapshot."""
-
     version: int = int16()
 
 
@@ -49,7 +45,7 @@ class KRaftVersionFeature(Struct):
     max_supported_version: int = int16()
 
 
-class ResponseVoter(Struct):
+class ResponseVoter(Struct):  # An entry of `VotersRecord`. Despite its name, it is not part of a response.
     voter_id: int = int32()
     voter_directory_id: UUID = uuid_()
     endpoints: list[Endpoint] = array(Endpoint)
@@ -57,7 +53,5 @@ class ResponseVoter(Struct):
 
 
 class VotersRecord(Record, key=6, versions="0", flexible="0+"):
-    """The voters of the quorum."""
-
     version: int = int16()
     voters: list[ResponseVoter] = array(ResponseVoter)

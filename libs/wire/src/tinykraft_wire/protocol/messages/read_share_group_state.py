@@ -1,4 +1,8 @@
-"""The messages of Kafka's ReadShareGroupState API (key 84), which loads a share partition, fencing earlier leaders (KIP-932)."""
+"""The messages of Kafka's ReadShareGroupState API (key 84), which loads the delivery state of share partitions (KIP-932).
+
+A share partition is a partition as read by one share group, whose consumers acknowledge records one by one, as from a queue.
+The request carries each partition's leader epoch, so that the requests of earlier leaders are rejected from then on.
+"""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.messages.share_state_records import StateBatch
@@ -16,8 +20,6 @@ class ReadStateData(Struct):
 
 
 class ReadShareGroupStateRequest(Request, key=84, versions="0", flexible="0+", listeners=("broker",)):
-    """Share partitions of one group, each with the epoch of its leader."""
-
     group_id: str = string()
     topics: list[ReadStateData] = array(ReadStateData)
 
@@ -37,6 +39,4 @@ class ReadStateResult(Struct):
 
 
 class ReadShareGroupStateResponse(Response, key=84, versions="0", flexible="0+"):
-    """The stored state of each partition."""
-
     results: list[ReadStateResult] = array(ReadStateResult)

@@ -1,6 +1,7 @@
 """The messages of Kafka's ReadShareGroupStateSummary API (key 87), which returns the progress of share partitions (KIP-932).
 
-Version 1 adds the count of finished records, for the lag.
+A share partition is a partition as read by one share group, whose consumers acknowledge records one by one, as from a queue.
+Version 1 adds `delivery_complete_count`, the number of finished records, from which the group's lag is computed.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -18,8 +19,6 @@ class ReadStateSummaryData(Struct):
 
 
 class ReadShareGroupStateSummaryRequest(Request, key=87, versions="0-1", flexible="0+", listeners=("broker",)):
-    """Share partitions of one group."""
-
     group_id: str = string()
     topics: list[ReadStateSummaryData] = array(ReadStateSummaryData)
 

@@ -1,5 +1,6 @@
 """The messages of Kafka's ShareAcknowledge API (key 79), which accepts, releases or rejects a share group's records (KIP-932).
 
+The consumers of a share group read the same partitions, as from a queue. Each record is locked for one member at a time.
 Version 2 adds renewing a lock (KIP-1222). The parts that ShareFetch has as well are declared here.
 """
 
@@ -8,13 +9,13 @@ from enum import IntEnum
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int8, int16, int32, int64, string, struct, uuid_
 
-# Epochs of a share session with a meaning of their own. The others count the session's requests, from 1.
+# A share session is a broker's state for one member. Epoch 0 opens it, -1 closes it, and the others count its requests from 1.
 INITIAL_EPOCH = 0
 FINAL_EPOCH = -1
 
 
 def next_epoch(epoch: int) -> int:
-    """The epoch of a session's request after the one with `epoch`."""
+    """Return the epoch of the session's next request. After the largest int32 it wraps to 1."""
     return epoch + 1 if epoch < 2**31 - 1 else 1
 
 

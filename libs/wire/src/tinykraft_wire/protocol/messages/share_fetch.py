@@ -1,5 +1,6 @@
 """The messages of Kafka's ShareFetch API (key 78), which acquires and acknowledges the records of a share group (KIP-932).
 
+The consumers of a share group read the same partitions, as from a queue. Each record is locked for one member at a time.
 Version 2 adds an exact limit of records (KIP-1206) and renewing a lock (KIP-1222).
 """
 

@@ -38,11 +38,9 @@ class DescribedGroup(Struct):
     assignment_epoch: int = int32()
     assignor_name: str = string()
     members: list[Member] = array(Member)
-    authorized_operations: int = int32(default=-2147483648)
+    authorized_operations: int = int32(default=-2147483648)  # A bit set; the default means that it was not requested.
 
 
 class ShareGroupDescribeResponse(Response, key=77, versions="1", flexible="0+"):
-    """State, epochs and members of each group."""
-
     throttle_time_ms: int = int32()
     groups: list[DescribedGroup] = array(DescribedGroup)

@@ -1,5 +1,6 @@
 """Declares the keys and values that Kafka stores in `__consumer_offsets` for share groups (KIP-932).
 
+The consumers of a share group read the same partitions, as from a queue. Each record is locked for one member at a time.
 On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
@@ -13,8 +14,6 @@ class ShareGroupMemberMetadataKey(Record, key=10, versions="0"):
 
 
 class ShareGroupMemberMetadataValue(Record, key=10, versions="0", flexible="0+"):
-    """A member and its subscription."""
-
     rack_id: str | None = string(nullable="0+")
     client_id: str = string()
     client_host: str = string()

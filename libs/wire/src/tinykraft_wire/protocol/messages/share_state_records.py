@@ -1,5 +1,6 @@
 """Declares the keys and values that Kafka stores in `__share_group_state`: the delivery state of share partitions (KIP-932).
 
+A share partition is a partition as read by one share group, whose consumers acknowledge records one by one, as from a queue.
 On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
@@ -16,13 +17,11 @@ class ShareSnapshotKey(Record, key=0, versions="0"):
 class StateBatch(Struct):
     first_offset: int = int64()
     last_offset: int = int64()
-    delivery_state: int = int8()
+    delivery_state: int = int8()  # 0 is available, 2 acknowledged, and 4 archived (given up).
     delivery_count: int = int16()
 
 
 class ShareSnapshotValue(Record, key=0, versions="0", flexible="0+"):
-    """A snapshot of a share partition's whole state."""
-
     snapshot_epoch: int = int32()
     state_epoch: int = int32()
     leader_epoch: int = int32()
@@ -34,7 +33,7 @@ class ShareSnapshotValue(Record, key=0, versions="0", flexible="0+"):
 
 
 class ShareUpdateKey(Record, key=1, versions="0"):
-    """The key of a share partition's updates. They are cumulative, so the topic must never be compacted."""
+    """The key of a share partition's updates. Each update builds on the earlier ones, so the topic is never compacted."""
 
     group_id: str = string("0")
     topic_id: UUID = uuid_("0")
@@ -42,7 +41,7 @@ class ShareUpdateKey(Record, key=1, versions="0"):
 
 
 class ShareUpdateValue(Record, key=1, versions="0", flexible="0+"):
-    """A change since the last snapshot; a start offset of -1 leaves that as it is."""
+    """A change since the last snapshot; a `start_offset` of -1 means that the start offset is unchanged."""
 
     snapshot_epoch: int = int32()
     leader_epoch: int = int32()

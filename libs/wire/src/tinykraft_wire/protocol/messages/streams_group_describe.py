@@ -56,11 +56,9 @@ class DescribedGroup(Struct):
     assignment_epoch: int = int32()
     topology: Topology | None = struct(Topology, nullable="0+", default=None)
     members: list[Member] = array(Member)
-    authorized_operations: int = int32(default=-2147483648)
+    authorized_operations: int = int32(default=-2147483648)  # A bit set; the default means that it was not requested.
 
 
 class StreamsGroupDescribeResponse(Response, key=89, versions="0", flexible="0+"):
-    """State, topology and members of each group."""
-
     throttle_time_ms: int = int32()
     groups: list[DescribedGroup] = array(DescribedGroup)

@@ -16,7 +16,7 @@ class TopicInfo(Struct):
     topic_configs: list[KeyValue] = array(KeyValue)
 
 
-class CopartitionGroup(Struct):
+class CopartitionGroup(Struct):  # Topics that must be partitioned alike, as indexes into the lists of their `Subtopology`.
     source_topics: list[int] = array(int16)
     source_topic_regex: list[int] = array(int16)
     repartition_source_topics: list[int] = array(int16)
@@ -54,8 +54,6 @@ class TaskOffset(Struct):
 
 
 class StreamsGroupHeartbeatRequest(Request, key=88, versions="0", flexible="0+", listeners=("broker",)):
-    """A member, its topology and its tasks."""
-
     group_id: str = string()
     member_id: str = string()
     member_epoch: int = int32()

@@ -16,8 +16,6 @@ class KRaftVersionFeature(Struct):
 
 
 class UpdateRaftVoterRequest(Request, key=82, versions="0", flexible="0+", listeners=("controller",)):
-    """One voter, and the leader that it follows."""
-
     cluster_id: str | None = string(nullable="0+")
     current_leader_epoch: int = int32()
     voter_id: int = int32()
@@ -34,8 +32,6 @@ class CurrentLeader(Struct):
 
 
 class UpdateRaftVoterResponse(Response, key=82, versions="0", flexible="0+"):
-    """An error code, and the current leader."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     current_leader: CurrentLeader = struct(CurrentLeader, tag=0)

@@ -51,8 +51,6 @@ class NodeEndpoint(Struct):
 
 
 class VoteResponse(Response, key=52, versions="0-2", flexible="0+"):
-    """Whether the vote was given, and who leads."""
-
     error_code: int = int16()
     topics: list[ResponseTopicData] = array(ResponseTopicData)
     node_endpoints: list[NodeEndpoint] = array(NodeEndpoint, "1+", tag=0)

@@ -1,6 +1,7 @@
 """The messages of Kafka's WriteShareGroupState API (key 85), which stores changes of share partitions (KIP-932).
 
-Version 1 adds the count of finished records, for the lag.
+A share partition is a partition as read by one share group, whose consumers acknowledge records one by one, as from a queue.
+Version 1 adds `delivery_complete_count`, the number of finished records, from which the group's lag is computed.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -23,8 +24,6 @@ class WriteStateData(Struct):
 
 
 class WriteShareGroupStateRequest(Request, key=85, versions="0-1", flexible="0+", listeners=("broker",)):
-    """Changes to share partitions of one group."""
-
     group_id: str = string()
     topics: list[WriteStateData] = array(WriteStateData)
 

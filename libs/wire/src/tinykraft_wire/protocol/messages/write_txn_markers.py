@@ -15,16 +15,13 @@ class WritableTxnMarkerTopic(Struct):
 class WritableTxnMarker(Struct):
     producer_id: int = int64()
     producer_epoch: int = int16()
-    # True for a commit.
-    transaction_result: bool = boolean()
+    transaction_result: bool = boolean()  # True for a commit.
     topics: list[WritableTxnMarkerTopic] = array(WritableTxnMarkerTopic)
     coordinator_epoch: int = int32()
     transaction_version: int = int8("2+", ignorable=True)
 
 
 class WriteTxnMarkersRequest(Request, key=27, versions="1-2", flexible="1+", listeners=("broker",)):
-    """The markers to write."""
-
     markers: list[WritableTxnMarker] = array(WritableTxnMarker)
 
 
@@ -44,6 +41,4 @@ class WritableTxnMarkerResult(Struct):
 
 
 class WriteTxnMarkersResponse(Response, key=27, versions="1-2", flexible="1+"):
-    """An error code for each producer and partition."""
-
     markers: list[WritableTxnMarkerResult] = array(WritableTxnMarkerResult)
