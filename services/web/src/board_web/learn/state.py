@@ -46,7 +46,6 @@ class State:
 
 
 def find(request: HttpRequest, name: str) -> State:
-    """Return the state of the drill with this name for this visitor."""
     try:
         snapshot = snapshots.shown(request)
     except Unavailable:

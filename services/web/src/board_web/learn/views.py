@@ -38,8 +38,8 @@ RUN = "#run"  # The anchor of the section that shows the run.
 @access.about_kafka
 @require_safe
 def show_lessons(request: HttpRequest) -> HttpResponse:
-    found = _predictions(request)
-    rows = [(lesson, DRILLS[lesson.drill], found.result(lesson.drill)) for lesson in LESSONS]
+    predictions = _predictions(request)
+    rows = [(lesson, DRILLS[lesson.drill], predictions.result(lesson.drill)) for lesson in LESSONS]
     done = sum(result is not None and result.outcome is not None for _lesson, _drill, result in rows)
     return render(request, "learn/lessons.html", {"rows": rows, "done": done})
 
@@ -47,30 +47,30 @@ def show_lessons(request: HttpRequest) -> HttpResponse:
 @access.about_kafka
 @require_safe
 def show_drills(request: HttpRequest) -> HttpResponse:
-    found = _predictions(request)
-    return render(request, "learn/drills.html", {"rows": [(drill, found.result(name)) for name, drill in DRILLS.items()]})
+    predictions = _predictions(request)
+    return render(request, "learn/drills.html", {"rows": [(drill, predictions.result(name)) for name, drill in DRILLS.items()]})
 
 
 def _predictions(request: HttpRequest) -> Predictions:
     """Return the visitor's predictions, updated with the outcome of their latest run."""
-    found = Predictions(request.session)
+    predictions = Predictions(request.session)
     try:
-        found.learn_from(control.latest())
+        predictions.learn_from(control.latest())
     except Unavailable as error:
         log.warning("the supervisor does not answer: %s", error)
-    return found
+    return predictions
 
 
 @access.about_kafka
 @require_http_methods(["GET", "HEAD", "POST"])
 def lesson(request: HttpRequest, number: int) -> HttpResponse:
-    found = next((listed for listed in LESSONS if listed.number == number), None)
-    if found is None:
+    this_lesson = next((other for other in LESSONS if other.number == number), None)
+    if this_lesson is None:
         raise Http404
-    titles = {listed.number: DRILLS[listed.drill].title for listed in LESSONS}
-    before, after = ({"number": near, "title": titles[near]} if near in titles else None for near in (number - 1, number + 1))
-    context = {"lesson": found, "count": len(LESSONS), "previous": before, "next": after}
-    return _page(request, DRILLS[found.drill], context)
+    titles = {other.number: DRILLS[other.drill].title for other in LESSONS}
+    links = {near: {"number": near, "title": titles[near]} for near in (number - 1, number + 1) if near in titles}
+    context = {"lesson": this_lesson, "count": len(LESSONS), "previous": links.get(number - 1), "next": links.get(number + 1)}
+    return _page(request, DRILLS[this_lesson.drill], context)
 
 
 @access.about_kafka
@@ -81,100 +81,104 @@ def drill(request: HttpRequest, name: str) -> HttpResponse:
     return _page(request, DRILLS[name], {})
 
 
-def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpResponse:
+def _page(request: HttpRequest, this_drill: Drill, context: dict[str, Any]) -> HttpResponse:
+    """Show a drill's page. A POST stores the visitor's predicted answer, and starts the drill if this visitor may."""
     if request.method != "POST":
-        return _show(request, shown, context)
+        return _show(request, this_drill, context)
     answer = request.POST.get("answer", "")
-    if answer not in map(str, range(len(shown.answers))):
-        return _show(request, shown, context, _("Choose an answer first."))
-    found, predictions = state.find(request, shown.name), Predictions(request.session)
+    if answer not in map(str, range(len(this_drill.answers))):
+        return _show(request, this_drill, context, _("Choose an answer first."))
+    drill_state, predictions = state.find(request, this_drill.name), Predictions(request.session)
     # Save the last run's outcome first: its page may have been closed early, and the next run replaces its report.
-    predictions.learn_from(found.run)
-    predictions.choose(shown.name, int(answer))
-    # The page explains to these visitors what they can do instead.
-    if found.gate == Gate.SHELL or not access.may_start_drills(request):
+    predictions.learn_from(drill_state.run)
+    predictions.choose(this_drill.name, int(answer))
+    # If this visitor cannot start the drill from the page, its run section explains what they can do instead.
+    if drill_state.gate == Gate.SHELL or not access.may_start_drills(request):
         return see_other(request.path + RUN)
     user = user_of(request)
     if user is None:
         return see_other(reverse("pages:sign-up", query={"next": request.path}))
-    if problem := _start(request, shown, int(answer), user.name):
-        return _show(request, shown, context, problem)
+    if problem := _start(request, this_drill, int(answer), user.name):
+        return _show(request, this_drill, context, problem)
     return see_other(request.path + RUN)
 
 
-def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
-    """Start the drill for the user `name`. Return an error message, or an empty string."""
-    replicas = 1 if shown.single is not None and request.POST.get("replicas") == "1" else REPLICAS
+def _start(request: HttpRequest, this_drill: Drill, answer: int, user_name: str) -> str:
+    """Start the drill for this user. Return an error message, or an empty string."""
+    replicas = 1 if this_drill.single is not None and request.POST.get("replicas") == "1" else REPLICAS
     run: Run | None
     try:
-        run = control.start(shown.name, replicas, name)
+        run = control.start(this_drill.name, replicas, user_name)
     except control.NotPossible as error:
         return _("This board cannot run the drill: %(reason)s") % {"reason": error}
     except (control.Busy, Unavailable) as error:
         # The drill may have started anyway, if the response was late or the button was pressed twice.
-        run = _running(shown, name)
+        run = _running(this_drill, user_name)
         if run is None and isinstance(error, Unavailable):
-            log.warning("the drill %s was not started: %s", shown.name, error)
+            log.warning("the drill %s was not started: %s", this_drill.name, error)
             return _("The drill could not be started. Please try again in a moment.")
-    found = Predictions(request.session)
-    known = found.latest(shown.name)
+    predictions = Predictions(request.session)
+    last_result = predictions.latest(this_drill.name)
     # Record the prediction, unless the run is somebody else's (None here) or already has an earlier prediction.
-    if run is not None and (known is None or known.run != run.id):
-        log.info("account %s started the drill %s (%s)", request.user.pk, shown.name, run.id)
-        found.began(run, answer)
+    if run is not None and (last_result is None or last_result.run != run.id):
+        log.info("account %s started the drill %s (%s)", request.user.pk, this_drill.name, run.id)
+        predictions.began(run, answer)
     return ""
 
 
-def _running(shown: Drill, name: str) -> Run | None:
-    """Return the run of this drill that is in progress, if the user `name` started it."""
+def _running(this_drill: Drill, user_name: str) -> Run | None:
+    """Return the run of this drill that is in progress, if this user started it."""
     try:
         run = control.latest()
     except Unavailable:
         return None
-    return run if run is not None and run.is_running and (run.name, run.by) == (shown.name, name) else None
+    return run if run is not None and run.is_running and (run.name, run.by) == (this_drill.name, user_name) else None
 
 
-def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
-    """Return the topics that the drill affects, or that the commands for copying do."""
-    if settings.CONTROL is None:
-        return tools.topics(shown) or shown.topics
-    return (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics
+def _topics(this_drill: Drill, run: Run | None) -> tuple[str, ...]:
+    """Return the topics that the drill affects, or else those that the shell commands for copying create."""
+    if settings.CONTROL is None:  # No supervisor is configured.
+        return tools.topics(this_drill) or this_drill.topics
+    return (SINGLE,) if run is not None and run.name == this_drill.name and run.replicas == 1 else this_drill.topics
 
 
-def _broker_addresses(found: state.State) -> tools.Place:
+def _broker_addresses(drill_state: state.State) -> tools.Place:
     if settings.COMPOSE_BROKERS:
         return tools.in_compose(settings.COMPOSE_BROKERS)
-    brokers = found.snapshot.cluster.brokers.values() if found.snapshot is not None else ()
+    brokers = drill_state.snapshot.cluster.brokers.values() if drill_state.snapshot is not None else ()
     return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS, {broker.node_id: broker.port for broker in brokers})
 
 
-def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
-    found, predictions = state.find(request, shown.name), Predictions(request.session)
-    predictions.learn_from(found.run)
-    result, ordinary, run = predictions.latest(shown.name), predictions.result(shown.name), found.run
-    measured = result.outcome["answer"] if result is not None and result.outcome is not None else None
-    topics = _topics(shown, run)
+def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
+    drill_state, predictions = state.find(request, this_drill.name), Predictions(request.session)
+    predictions.learn_from(drill_state.run)
+    result = predictions.latest(this_drill.name)  # Of this visitor's last run, with any number of replicas.
+    replicated_result = predictions.result(this_drill.name)
+    run = drill_state.run  # The supervisor's latest run, which may be of another drill or visitor.
+    measured_index = result.outcome["answer"] if result is not None and result.outcome is not None else None
+    topics = _topics(this_drill, run)
+    snapshot = drill_state.snapshot  # The cluster's last polled state.
     context |= {
-        "drill": shown,
-        "choice": predictions.choice(shown.name),
-        "state": found,
+        "drill": this_drill,
+        "choice": predictions.choice(this_drill.name),
+        "state": drill_state,
         "topics": topics,
-        "exists": found.snapshot is not None and any(topic in topics for topic, _index in found.snapshot.cluster.partitions),
+        "exists": snapshot is not None and any(topic in topics for topic, _index in snapshot.cluster.partitions),
         "result": result,
-        "has_ordinary_result": ordinary is not None and ordinary.outcome is not None,  # Of a run with replication.
-        "measured": None if measured is None else shown.answers[measured],
-        "promised": None if shown.claim is None else shown.answers[shown.claim],  # The answer that the drill expects.
+        "has_ordinary_result": replicated_result is not None and replicated_result.outcome is not None,
+        "measured": None if measured_index is None else this_drill.answers[measured_index],
+        "promised": None if this_drill.claim is None else this_drill.answers[this_drill.claim],  # The expected answer.
         "is_own": run is not None and result is not None and run.id == result.run,
-        "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
+        "run": run if run is not None and (run.is_running or run.name == this_drill.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
-        "source": source.function(shown),
-        "commands": tools.commands(shown, _broker_addresses(found)),
-        "needed": tools.NEEDED,
+        "source": source.function(this_drill),  # The drill's source code.
+        "commands": tools.commands(this_drill, _broker_addresses(drill_state)),
+        "needed": tools.NEEDED,  # A sentence on what the commands require.
         "has_supervisor": settings.CONTROL is not None,
         "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,
-        "second_board": tools.on_second_board(shown, get_language()),  # Commands to run the drill on a separate board.
+        "second_board": tools.on_second_board(this_drill, get_language()),  # Commands to run it on a practice installation.
         "problem": problem,
-        "follows": found.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),  # The page keeps refreshing.
+        "follows": drill_state.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),  # Auto-refresh.
     }
     status = HTTPStatus.UNPROCESSABLE_ENTITY if problem else HTTPStatus.OK
     return render(request, "learn/drill.html", context, status=status)

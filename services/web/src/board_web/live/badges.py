@@ -63,16 +63,15 @@ class Badges:
         return member_id
 
 
-badges, unread_threads = Badges(), Badges(THREADS)
+badges, unread_threads = Badges(), Badges(THREADS)  # In `unread_threads`, each integer is a Bloom filter, not a count.
 
 
 def may_have_unread(member_id: int, article_id: int) -> bool:
-    """Return False if the member has no unread notification about this post. True is rarely a false positive."""
-    return bool(unread_threads.of(member_id) >> article_id % FILTER_BITS & 1)
+    """Return False if the member has no unread notification about this post. True can be a false positive, but rarely."""
+    return bool((unread_threads.of(member_id) >> (article_id % FILTER_BITS)) & 1)
 
 
 async def member_of(scope: Scope) -> int | None:
-    """Return the id of the logged-in user, or None for a guest."""
     user = await user_of(scope)
     return None if user is None else user.id
 

@@ -29,7 +29,8 @@ log = logging.getLogger(__name__)
 SILENCE_SECONDS = 5.0
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
-CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
+_POSTS_CHANNEL = "read_view:news"
+CHANNELS = (_POSTS_CHANNEL, VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
 INTERVAL_SECONDS = 0.5
 RETRY_SECONDS = 1.0
 # The most posts in one message; the rest follow in the next. There are many while read-view catches up.
@@ -104,13 +105,16 @@ class Feed:
                         if (message := await subscription.get_message(timeout=SILENCE_SECONDS)) is None:
                             await check_subscription(subscription)
                             continue
-                        if message["channel"] == CHANNELS[0].encode():
+                        if message["channel"] == _POSTS_CHANNEL.encode():
                             updates.increment()  # Invalidates the cached lists of posts.
-                        if message["type"] == "message" and message["channel"] == THREADS.encode():
+                        is_update = message["type"] == "message"  # Otherwise Valkey is confirming a subscription.
+                        if is_update and message["channel"] == THREADS.encode():
                             unread_threads.apply(message["data"])  # Which posts a member has unread notifications about.
-                        elif message["type"] == "message":
-                            (self._on_badge if message["channel"] == BADGE_CHANNEL.encode() else self._on_update)(message["data"])
-                        elif message["channel"] == CHANNELS[-1].encode():  # Valkey confirms the last subscription.
+                        elif is_update and message["channel"] == BADGE_CHANNEL.encode():
+                            self._on_badge(message["data"])
+                        elif is_update:
+                            self._on_update(message["data"])
+                        elif message["channel"] == CHANNELS[-1].encode():  # The last confirmation: all are subscribed.
                             # Load the counts after subscribing, so that no change is missed in between.
                             await badges.load()
                             await unread_threads.load()
@@ -119,7 +123,7 @@ class Feed:
                 # Valkey is down, or another release has published an update in a different format.
                 log.warning("open pages are not updated: %r", error)
             finally:
-                updates.disconnect()
+                updates.disconnect()  # Tells the caches that no invalidations arrive now.
             await asyncio.sleep(RETRY_SECONDS)
 
     def _begin(self) -> None:
@@ -129,11 +133,11 @@ class Feed:
         self.end()
 
     def end(self) -> None:
-        """Disconnect all viewers."""
         for viewer in self._viewers:
             viewer.end()
 
     def _on_update(self, data: bytes) -> None:
+        """Handle the brokers' state or a change to a post. `Changes.take` records the change, and returns whether it is new."""
         update: Json = json.loads(data)
         if "brokers" in update:
             if self._brokers_expiry is not None:
@@ -150,7 +154,7 @@ class Feed:
         member_id = badges.apply(data)
         for viewer in self._viewers:
             if viewer.member_id == member_id and viewer not in self._unsent_badges:
-                viewer.badge_changed.set()
+                viewer.badge_changed.set()  # The viewer's stream checks the session, and then calls `send_badge`.
 
     def send_badge(self, viewer: Viewer) -> None:
         """Include the member's notification count in this viewer's next message. The caller has checked their session."""
@@ -160,7 +164,7 @@ class Feed:
     def _set_brokers(self, brokers: Json) -> None:
         from board_web.site import mode  # noqa: PLC0415 - the benchmarks import this module without Django's settings
 
-        # The stream is the same for everybody, so it has no broker state if only staff may see that.
+        # All viewers get the same broker state, so leave it out if only staff may see the Kafka pages.
         if brokers != self._brokers and not mode.kafka_is_for_staff():
             self._brokers = brokers
             self._broadcast_soon()
@@ -172,7 +176,7 @@ class Feed:
             self._timer = asyncio.get_running_loop().call_later(wait, self._broadcast)
 
     def _broadcast(self) -> None:
-        """Send the pending changes to all viewers."""
+        """Send the pending changes. If only badges have changed, only the viewers with those badges get a message."""
         self._timer = None
         self._sent_at = time.monotonic()
         article_ids = list(islice(self._unsent, ARTICLES_MAX))
@@ -191,8 +195,8 @@ class Feed:
 
     def _message(self, articles: dict[str, Json] | None, member_id: int | None = None) -> bytes:
         """Encode a message. `articles` is None if the page has to be reloaded."""
-        own = {} if member_id is None else {"member": str(member_id), "unseen": badges.of(member_id)}
-        return encode({"brokers": self._brokers, "articles": articles, **own})
+        badge_fields = {} if member_id is None else {"member": str(member_id), "unseen": badges.of(member_id)}
+        return encode({"brokers": self._brokers, "articles": articles, **badge_fields})
 
     @contextmanager
     def viewer(self, age_seconds: float, member_id: int | None = None) -> Iterator[Viewer]:

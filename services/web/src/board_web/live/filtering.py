@@ -22,7 +22,7 @@ from board_web.live.badges import NotKnown, user_of
 from board_web.live.feed import DATA, encode
 
 SESSION_SECONDS = 5.0  # How long a session is trusted before it is read again.
-# Filtered messages are cached for this long, in which all viewers of a broadcast get theirs.
+# The lifetime and size of the cache of filtered messages. It only has to last until all viewers have got one broadcast.
 SHARED_SECONDS, SHARED_MAX = 0.25, 64
 TIMEOUT_SECONDS = 3.0
 # Refreshing the cached policy (`lease`) may call the article service, which must not block the event loop.
@@ -34,7 +34,7 @@ class NotAdmitted(Exception):
 
 
 class Filtered(NamedTuple):
-    """A message as one audience gets it. `is_emptied` means that all its posts were private."""
+    """A message as one audience gets it. `is_emptied` means that all its posts were private, and it has no badge count."""
 
     message: bytes
     is_emptied: bool = False
@@ -43,17 +43,18 @@ class Filtered(NamedTuple):
 
 def _filter(message: bytes, audience: str) -> Filtered | None:
     """Filter a message. Return None if the audience may not read the site. Raises Unavailable if the policy is unknown."""
-    scope = lease.scope(audience)  # What this audience may read, by the cached reading policy. Not an ASGI scope.
-    if not scope.may_enter:
+    permissions = lease.scope(audience)  # What this audience may read, by the cached reading policy.
+    if not permissions.may_enter:
         return None
     if not message.startswith(DATA):  # A keepalive.
         return Filtered(message)
     update = json.loads(message.removeprefix(DATA))
     articles = update["articles"] or {}
-    readable = scope.readable(articles)
-    if len(readable) < len(articles):
-        message = encode(update | {"articles": {key: facts for key, facts in articles.items() if key in readable}})
-    return Filtered(message, bool(articles) and not readable and "member" not in update, update["brokers"])
+    readable_ids = permissions.readable(articles)
+    if len(readable_ids) < len(articles):
+        message = encode(update | {"articles": {key: facts for key, facts in articles.items() if key in readable_ids}})
+    is_emptied = bool(articles) and not readable_ids and "member" not in update  # "member" comes with a notification count.
+    return Filtered(message, is_emptied, update["brokers"])
 
 
 class SharedFilter:
@@ -67,7 +68,7 @@ class SharedFilter:
         task = self._results.get((message, audience))
         if task is None:
             task = self._results[message, audience] = asyncio.create_task(self._run(message, audience))
-        return await asyncio.shield(task)
+        return await asyncio.shield(task)  # A stream that ends must not cancel the task that other streams wait for.
 
     async def _run(self, message: bytes, audience: str) -> Filtered | NotKnown | None:
         try:
@@ -84,23 +85,23 @@ class StreamFilter:
         self._shared = shared
         self._scope = scope
         self._audience, self._trusted_until = EVERYBODY, -math.inf
-        self._brokers: object = None
+        self._brokers: object = None  # The brokers' state that this viewer was last sent.
 
     async def apply(self, message: bytes) -> bytes:
         """Return what the viewer may read of a message. That is empty if the message would only reveal private activity.
 
         Raises NotAdmitted if the viewer may not read the site, and NotKnown if that cannot be determined.
         """
-        found = await self._shared.apply(message, EVERYBODY)
-        if not isinstance(found, Filtered) or found.message != message:  # A guest would not get all of it.
-            found = await self._shared.apply(message, await self._current_audience())
-        if not isinstance(found, Filtered):
-            raise NotAdmitted if found is None else NotKnown
-        if found.is_emptied and found.brokers == self._brokers:  # Nothing new is left for this viewer.
+        result = await self._shared.apply(message, EVERYBODY)  # Try as a guest first, which needs no session lookup.
+        if not isinstance(result, Filtered) or result.message != message:  # A guest would not get all of it.
+            result = await self._shared.apply(message, await self._current_audience())
+        if not isinstance(result, Filtered):
+            raise NotAdmitted if result is None else NotKnown
+        if result.is_emptied and result.brokers == self._brokers:  # Nothing new is left for this viewer.
             return b""
-        if found.brokers is not None:
-            self._brokers = found.brokers
-        return found.message
+        if result.brokers is not None:
+            self._brokers = result.brokers
+        return result.message
 
     async def _current_audience(self) -> str:
         if (now := time.monotonic()) >= self._trusted_until:

@@ -1,6 +1,6 @@
-"""Re-renders the open pages of the Kafka console after each poll of the cluster (a snapshot), and pushes the changed parts.
+"""Re-renders the open Kafka monitoring pages (the console) after each poll of the cluster (a snapshot), and pushes changes.
 
-A part is an HTML fragment inside the `live` template tag, which is all that a page needs for this. A viewer is one browser's
+Only a page's live parts are pushed: the HTML fragments that its template wraps in the `live` tag. A viewer is one browser's
 event stream. Viewers with the same URL, language and permissions share one rendering. It is made with each viewer's request in
 turn, so a viewer who has lost access is eventually disconnected.
 """
@@ -38,13 +38,13 @@ class NoPage(Exception):
 
 @dataclass
 class _Page:
-    """A shared page. `client` opened it first. `order` numbers the rendering in `html`, as an older one may finish later."""
+    """A page that several viewers share."""
 
-    key: object
-    client: str
+    key: object  # From `_key`.
+    client: str  # The IP address of its first viewer.
     viewers: dict[Viewer, Environ] = field(default_factory=dict)
-    html: dict[str, str] = field(default_factory=dict)
-    order: int = 0
+    html: dict[str, str] = field(default_factory=dict)  # By part name.
+    order: int = 0  # The sequence number of the rendering in `html`. Renderings can finish out of order.
     is_old: bool = False  # The page has to be rendered again.
     failing_since: float | None = None
     renewing: asyncio.Task[None] | None = None
@@ -78,7 +78,6 @@ class Pages:
         self._wake_up.set()
 
     def end(self) -> None:
-        """Disconnect all viewers."""
         for page in self._pages.values():
             _end(page)
 
@@ -87,7 +86,7 @@ class Pages:
         while page.is_old and page.viewers:
             page.is_old = False
             viewer, environ = next(iter(page.viewers.items()))
-            # Viewers rotate, so that the rights of each are checked now and then.
+            # Move this viewer to the end, so that each viewer's request is used, and its permissions are checked, in turn.
             page.viewers[viewer] = page.viewers.pop(viewer)
             try:
                 order, parts = await self._render_parts(environ)
@@ -105,16 +104,17 @@ class Pages:
                 if _key(environ, parts) == page.key:
                     _send_changes(page, order, parts)
                     continue
-            # This viewer's permissions or language have changed.
+            # A status below 500, or another key: this viewer's permissions or language have changed. Retry with the next viewer.
             page.viewers.pop(viewer, None)
             page.is_old = True
             viewer.end()
 
     async def _render_parts(self, environ: Environ) -> tuple[int, Parts]:
         self._order += 1
-        order, asked = self._order, environ | {PARTS_ALONE: True}  # The flag asks the view for the live parts only.
-        status, _, _ = await self._render(asked)
-        parts = parts_of(asked)  # Rendering has recorded them in the request's environment.
+        order = self._order
+        parts_environ = environ | {PARTS_ALONE: True}  # The flag asks the view for the live parts only.
+        status, _, _ = await self._render(parts_environ)
+        parts = parts_of(parts_environ)  # Rendering has recorded them in the request's environment.
         if status != HTTPStatus.OK or parts is None:
             raise NoPage(HTTPStatus.NOT_FOUND if status == HTTPStatus.OK else status)
         return order, parts
@@ -132,7 +132,7 @@ class Pages:
             order, parts = await self._render_parts(environ)
             key = _key(environ, parts)
             page = self._pages.get(key) or self._new_page(key, environ["REMOTE_ADDR"])
-            _send_changes(page, order, parts)
+            _send_changes(page, order, parts)  # The page's earlier viewers also get this fresh rendering.
             viewer = Viewer()
             viewer.send(_message(page.html))
             page.viewers[viewer] = environ
@@ -146,7 +146,6 @@ class Pages:
             self._viewers -= 1
 
     def _new_page(self, key: object, client: str) -> _Page:
-        """Register a page. Raises TooMany at the limit of pages."""
         if len(self._pages) >= PAGES_MAX or sum(page.client == client for page in self._pages.values()) >= PAGES_OF_A_CLIENT_MAX:
             raise TooMany
         self._pages[key] = _Page(key, client)
@@ -162,10 +161,10 @@ def _send_changes(page: _Page, order: int, parts: Parts) -> None:
     """Send the parts that changed to the page's viewers, unless a newer rendering was already sent."""
     if order < page.order:
         return
-    new = {name: html for name, html in parts.html.items() if page.html.get(name) != html}
+    changed_parts = {name: html for name, html in parts.html.items() if page.html.get(name) != html}
     page.order, page.html = order, parts.html
-    if new:
-        message = _message(new)
+    if changed_parts:
+        message = _message(changed_parts)
         for viewer in page.viewers:
             viewer.send(message)
 

@@ -2,7 +2,9 @@
 
 Each rule for lists, quotations, headings and code runs only where its marker was probably meant as markup. Whatever no rule takes
 becomes a paragraph, so no text is dropped, however deeply nested or irregular it is. `spend` charges the work to a budget that
-bounds the parsing time.
+bounds the parsing time. In markdown-it's state, `bMarks` and `eMarks` are the offsets at which lines begin and end, `tShift` and
+`sCount` their indentation in characters and in columns, `blkIndent` the open block's indentation, and `level` the nesting depth.
+A rule that is called with `silent` must not parse: it only answers whether the line ends the open block.
 """
 
 import re
@@ -69,7 +71,7 @@ def _text(state: StateBlock, line: int) -> str:
 
 def _charge_line(state: StateBlock, line: int, end: int, silent: bool) -> bool:
     spend(state.env, 1 + (state.eMarks[line] - state.bMarks[line]) // CHARACTERS_PER_STEP)
-    return False
+    return False  # This rule never matches. It runs first, only to charge each line to the budget.
 
 
 def _is_item(text: str) -> bool:
@@ -83,9 +85,9 @@ def _is_list(state: StateBlock, line: int) -> bool:
     if state.sCount[line] < state.blkIndent:
         return True  # The next item of a list that has begun.
     if text.startswith("+"):
-        # A single + line means "and one more thing".
-        following = _text(state, line + 1) or _text(state, line + 2)
-        if state.level == 0 and not following.startswith("+"):
+        # A single + line means "and one more thing", so it begins a list only if the next line, or the next but one, has a +.
+        next_text = _text(state, line + 1) or _text(state, line + 2)
+        if state.level == 0 and not next_text.startswith("+"):
             return False
     return state.level < DEPTH_MAX and not _NO_FIRST_ITEM.match(text) and not _is_sum(state, line)
 
@@ -103,14 +105,14 @@ def _is_sum(state: StateBlock, line: int) -> bool:
 
 
 def _ends_list(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    return silent and not _is_item(_text(state, line))  # With `silent`, the parser asks whether this line ends the open block.
+    return silent and not _is_item(_text(state, line))  # A list ends at a marker that is not meant as an item.
 
 
 def _is_quotation(state: StateBlock, line: int) -> bool:
     text = _text(state, line)
-    if state.level >= DEPTH_MAX or not _QUOTATION.match(text) or text.endswith(" <"):
+    if state.level >= DEPTH_MAX or not _QUOTATION.match(text) or text.endswith(" <"):  # "> title <" is decoration.
         return False
-    # One line after >> is an arrow, and >>> is Python's prompt.
+    # At the top level, >> on a single line is an arrow, and >>> is Python's prompt.
     is_arrow = text.startswith(">>> ") or (text.startswith(">>") and not _text(state, line + 1).startswith(">"))
     return state.level > 0 or not is_arrow
 
@@ -118,14 +120,14 @@ def _is_quotation(state: StateBlock, line: int) -> bool:
 def _ends_quotation_or_table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
     """End a quotation at a line without >. End a table at a row with too many cells, or fewer characters than columns."""
     if not silent or state.parentType != "table":
-        return silent
+        return silent  # In a quotation, the parser asks only about lines without >, so the answer is always yes.
     text, columns = _text(state, line), state.env["columns"]
     spend(state.env, columns)
     return "|" not in text or not _cells(text) <= columns <= len(text)
 
 
 def _table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    if not rules_block.table(state, line, end, True):
+    if not rules_block.table(state, line, end, True):  # A silent call, to detect a table before its cost is charged.
         return False
     state.env["columns"] = _cells(_text(state, line))  # For `_ends_quotation_or_table`.
     spend(state.env, state.env["columns"])
@@ -134,7 +136,7 @@ def _table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
 
 def _cells(row: str) -> int:
     cells = escapedSplit(mdTrim(row))
-    return len(cells) - (cells[0] == "") - (cells[-1] == "")
+    return len(cells) - (cells[0] == "") - (cells[-1] == "")  # A | at either end of the row adds no cell.
 
 
 def _has_words(state: StateBlock, line: int) -> bool:
@@ -144,10 +146,10 @@ def _has_words(state: StateBlock, line: int) -> bool:
 
 def _is_underlined(state: StateBlock, line: int) -> bool:
     """Detect a short title with an underline of about its width (Hangul is twice as wide). Other lines are dividers."""
-    title, below = _text(state, line), _text(state, line + 1)
-    is_line = len(below) >= len("---") and below[0] in "-=" and not below.strip(below[0])
-    fits = len(title) <= min(len(below), TITLE_MAX) and len(below) <= 2 * len(title) + 2
-    return is_line and fits and not _SENTENCE_END.search(title)
+    title, underline = _text(state, line), _text(state, line + 1)
+    is_dashes_or_equals = len(underline) >= len("---") and underline[0] in "-=" and not underline.strip(underline[0])
+    has_similar_width = len(title) <= min(len(underline), TITLE_MAX) and len(underline) <= 2 * len(title) + 2
+    return is_dashes_or_equals and has_similar_width and not _SENTENCE_END.search(title)
 
 
 def _is_code(state: StateBlock, line: int) -> bool:
@@ -155,19 +157,21 @@ def _is_code(state: StateBlock, line: int) -> bool:
     if not state.is_code_block(line):
         return False
     text = _text(state, line)
-    if _is_item(text) or "://" in text.partition(" ")[0] or _HANGUL.search(_STRING_OR_COMMENT.sub("", text)):
-        return False
-    if text.startswith(('"', "'")):
+    begins_with_url = "://" in text.partition(" ")[0]
+    if _is_item(text) or begins_with_url or _HANGUL.search(_STRING_OR_COMMENT.sub("", text)):
+        return False  # Code has Hangul only in its strings and comments.
+    if text.startswith(('"', "'")):  # Quoted speech.
         return False
     is_after_tab = state.src[state.bMarks[line] + state.tShift[line] - 1] == "\t"
-    return bool(_CODE.search(text)) or not (is_after_tab or (text[-1] in ".!?" and " " in text))
+    is_sentence = text.endswith((".", "!", "?")) and " " in text
+    return bool(_CODE.search(text)) or not (is_after_tab or is_sentence)
 
 
 def _is_fence(state: StateBlock, line: int) -> bool:
     """Tildes are mostly decoration, so they begin a code block only if there are exactly three and it is closed."""
     text = _text(state, line)
     if not text.startswith("~"):
-        return text.startswith("`") and line + 1 < state.lineMax
+        return text.startswith("`") and line + 1 < state.lineMax  # On the last line, ``` would open an empty block.
     return bool(re.fullmatch("~~~ ?[a-z]*", text)) and state.src.find("~~~", state.eMarks[line]) >= 0
 
 
@@ -176,7 +180,7 @@ def _definition(state: StateBlock, line: int, end: int, silent: bool) -> bool:
     text, line_max = _text(state, line), state.lineMax
     if not _DEFINITION.match(text):
         return False
-    state.lineMax = line + 1
+    state.lineMax = line + 1  # Keeps the standard rule from reading on into the following lines.
     is_definition = rules_block.reference(state, line, end, silent)
     state.lineMax = line_max
     if is_definition:

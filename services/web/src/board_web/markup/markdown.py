@@ -42,7 +42,7 @@ _cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, li
 @memoized(CACHE_BYTES)
 def render(text: str, *, top_heading: int = 2) -> SafeString:
     """Return safe HTML, in which the highest headings have the level `top_heading`."""
-    text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))
+    text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))  # Drops bidi controls.
     try:
         return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
     except TooExpensive:
@@ -75,6 +75,7 @@ def as_text(text: str, limit: int) -> str:
 
 
 def _plain_lines(text: str, address_of: Callable[[str], str]) -> list[excerpts.Line]:
+    """Return the rendered text's lines, or the source's lines if it is too expensive to format or renders as nothing."""
     html = render(_CUT_PICTURE.sub(r"[\1]", text), top_heading=2)
     lines = [] if html.startswith(_UNFORMATTED) else plain_text.lines_of(html, address_of)
     return lines or [line._replace(text=direction.one_line(line.text)) for line in excerpts.lines_of(text)]

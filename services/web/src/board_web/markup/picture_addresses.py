@@ -96,7 +96,6 @@ def parse(path: str) -> Address | None:
 
 
 def parse_file(path: str) -> Address | None:
-    """Parse the path of an attachment. Return None for any other path."""
     found = _FILE_ADDRESS.fullmatch(path)
     return Address(found[1], NO_SIZE, found[2]) if found else None
 

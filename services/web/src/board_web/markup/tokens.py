@@ -31,7 +31,6 @@ _LANGUAGE = re.compile(  # A short word that begins in lower case, or a well-kno
 
 
 def install(parser: MarkdownIt) -> None:
-    """Append these steps to the parser's core rules."""
     parser.core.ruler.after("inline", "definitions", _definitions)
     for step in (_inlines, _mentions, _fences, _numbers, _headings, _directions):
         parser.core.ruler.push(step.__name__, step)
@@ -39,13 +38,13 @@ def install(parser: MarkdownIt) -> None:
 
 def _definitions(state: StateCore) -> None:
     """Show a link definition such as `[출처]: https://…` as a paragraph, unless a link uses it."""
-    used = {token.meta.get("label") for block in state.tokens for token in block.children or []}
+    used_labels = {token.meta.get("label") for block in state.tokens for token in block.children or []}
     tokens = []
     for token in state.tokens:
         if token.type != "definition":
             tokens.append(token)
-        elif token.meta["id"] in used:
-            used.remove(token.meta["id"])  # A second definition of this name has no effect.
+        elif token.meta["id"] in used_labels:
+            used_labels.remove(token.meta["id"])  # A second definition of this name has no effect.
         else:
             line = Token("inline", "", 0, content=token.content, children=[Token("text", "", 0, content=token.content)])
             tokens += [Token("paragraph_open", "p", 1, block=True), line, Token("paragraph_close", "p", -1, block=True)]
@@ -53,28 +52,30 @@ def _definitions(state: StateCore) -> None:
 
 
 def _inlines(state: StateCore) -> None:
-    addresses = 0
+    attribute_characters = 0
     for block in state.tokens:
         if block.children:
             block.children = list(_with_links(block.children, state.env))
-            addresses += sum(len(str(value)) for token in block.children for value in token.attrs.values())
-            state.env["budget"].check_html(addresses)  # A link definition's URL is copied at each use, so bound their total.
+            # A link definition's URL is copied at each use, so the total is checked against the limit on the HTML's size.
+            attribute_characters += sum(len(str(value)) for token in block.children for value in token.attrs.values())
+            state.env["budget"].check_html(attribute_characters)
 
 
 def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
-    """Link bare URLs. An external image becomes a link, or its alt text inside a link, because pages load none."""
+    """Link bare URLs. Pages load no external images, so such an image becomes a link, or plain text if it is in a link."""
     link, depth = None, 0
     for index, token in enumerate(tokens):
         depth += token.nesting
         if token.nesting > 0:
-            spend(env, depth - 1)  # An HTML parser scans all open elements for each new one.
+            spend(env, depth - 1)  # Nesting is charged, because the HTML sanitizer scans all open elements for each new one.
         token.content = unmask(token.content)
         if "title" in token.attrs:
             token.attrs["title"] = unmask(str(token.attrs["title"]))
         if token.type == "link_open":
             link = token
         if token.type == "link_close" and link is not None:
-            if tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace()):
+            has_blank_label = tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace())
+            if has_blank_label:
                 yield _text(str(link.attrs["href"]))  # A link without a label shows its URL.
             link = None
         if token.type == "image" and (picture := pictures.parse(str(token.attrs["src"]))):
@@ -100,14 +101,14 @@ def _picture(picture: pictures.Address, token: Token, *, is_in_link: bool) -> li
 
 
 def _bare_links(text: str, env: Any) -> Iterator[Token]:
-    done = 0
+    position = 0
     for start, end in links.find(text, lambda length: spend(env, 1 + length // CHARACTERS_PER_STEP)):
         address = links.target(text[start:end])
         if links.is_allowed(address):
-            yield _text(text[done:start])
+            yield _text(text[position:start])
             yield from _link(text[start:end], address)
-            done = end
-    yield _text(text[done:])
+            position = end
+    yield _text(text[position:])
 
 
 def _mentions(state: StateCore) -> None:
@@ -117,25 +118,25 @@ def _mentions(state: StateCore) -> None:
     for block in state.tokens if names else ():
         if block.tag == "blockquote":
             quote_depth += block.nesting
-        if block.children and not quote_depth:
+        if block.children and not quote_depth:  # A name in a quotation notifies nobody.
             block.children = list(_with_mentions(block.children, names, counter))
 
 
-def _with_mentions(tokens: list[Token], names: set[str], counter: Iterator[int]) -> Iterator[Token]:
+def _with_mentions(tokens: list[Token], names: set[str], at_sign_counter: Iterator[int]) -> Iterator[Token]:
     is_in_link = False
     for token in tokens:
         is_in_link = token.type == "link_open" or (is_in_link and token.type != "link_close")
         if token.type != "text" or is_in_link:
             yield token
             continue
-        done = 0
-        for found in mentions.CANDIDATE.finditer(token.content):
-            if next(counter) < MARKED_MAX and names.intersection(mentions.names_in(mentions.fold(found[1]))):
-                yield _text(token.content[done : found.start()])
+        position = 0
+        for match in mentions.CANDIDATE.finditer(token.content):  # Group 1 follows the @, and may be a name with a suffix.
+            if next(at_sign_counter) < MARKED_MAX and names.intersection(mentions.names_in(mentions.fold(match[1]))):
+                yield _text(token.content[position : match.start()])
                 yield Token("mention_open", "span", 1, attrs={"class": "mention"})
-                yield from (_text(found[0]), Token("mention_close", "span", -1))
-                done = found.end()
-        yield _text(token.content[done:])
+                yield from (_text(match[0]), Token("mention_close", "span", -1))
+                position = match.end()
+        yield _text(token.content[position:])
 
 
 def _text(content: str) -> Token:
@@ -151,31 +152,33 @@ def _fences(state: StateCore) -> None:
     """Keep the text after an opening ``` as the first line of the code, unless it names a language."""
     for token in state.tokens:
         if token.type in ("fence", "code_block"):
-            first = unmask(token.info).strip()
-            is_text = first and not (token.content and _LANGUAGE.fullmatch(first))
-            token.content, token.info = (f"{first}\n" if is_text else "") + unmask(token.content), ""
+            opening_text = unmask(token.info).strip()
+            is_text = opening_text and not (token.content and _LANGUAGE.fullmatch(opening_text))
+            token.content, token.info = (f"{opening_text}\n" if is_text else "") + unmask(token.content), ""
 
 
 def _numbers(state: StateCore) -> None:
-    """Keep the typed numbers of list items. Only 1. 1. 1. is renumbered, as Markdown users expect; "1. 5" is a date."""
+    """Keep the typed numbers of list items. Only 1. 1. 1. (or 0. 0. 0.) is renumbered, as Markdown users expect."""
     # For each open list: its first number (-1 once an item has another), and the number that HTML would give the next item.
     lists: list[tuple[int, int]] = []
     for index, token in enumerate(state.tokens):
         if token.type == "ordered_list_open":
-            lists.append((int(token.attrs.get("start", 1)),) * 2)
+            start_number = int(token.attrs.get("start", 1))
+            lists.append((start_number, start_number))
             if token.markup == ")":
                 token.attrs["class"] = "parenthesis"
         elif token.type == "ordered_list_close":
             lists.pop()
-        elif token.type == "list_item_open" and token.info:
-            (first, expected), number = lists[-1], int(token.info)
-            # The item's text is two tokens further on.
-            is_date = any(following.content[:1].isdigit() for following in state.tokens[index + 2 : index + 3])
-            if number == first <= 1 and not is_date:
-                number = expected
-            if number != expected:
+        elif token.type == "list_item_open" and token.info:  # `info` is the typed number, and is empty for a bullet.
+            start_number, html_number = lists[-1]
+            number = int(token.info)
+            # The item's text is two tokens further on. If it begins with a digit, the line is a date ("1. 5"), and keeps its 1.
+            is_date = any(inline.content[:1].isdigit() for inline in state.tokens[index + 2 : index + 3])
+            if number == start_number and start_number <= 1 and not is_date:
+                number = html_number
+            if number != html_number:
                 token.attrs["value"] = number
-            lists[-1] = (first if int(token.info) == first else -1), number + 1
+            lists[-1] = (start_number if int(token.info) == start_number else -1), number + 1
 
 
 def _headings(state: StateCore) -> None:
@@ -193,7 +196,7 @@ def _directions(state: StateCore) -> None:
     if not RIGHT_TO_LEFT.search(state.src):
         return
     direction = "ltr"
-    for token in reversed(state.tokens):
+    for token in reversed(state.tokens):  # Backwards, so that a block's first text is seen just before its opening tag.
         if token.type == "inline":
             direction = direction_of(token.content)
         elif token.nesting > 0 and token.tag not in ("thead", "tbody", "tr"):

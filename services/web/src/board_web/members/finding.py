@@ -10,7 +10,7 @@ from board_web.accounts.names import fold, plain
 from board_web.accounts.selectors import is_active
 
 SUGGESTIONS_MAX = 8
-# Unicode orders syllables by initial consonant, vowel and final consonant. These bound the vowels and the finals.
+# Unicode orders syllables by initial consonant, vowel and final consonant, so a regex range covers all with the same beginning.
 _FIRST_VOWEL, _LAST_VOWEL, _LAST_FINAL = "\u1161", "\u1175", "\u11c2"
 # One more key turns ㅗ into a vowel up to ㅚ, ㅜ into one up to ㅟ, and ㅡ into ㅢ.
 _LAST_COMPOUND = {"\u1169": "\u116c", "\u116e": "\u1171", "\u1173": "\u1174"}
@@ -30,9 +30,9 @@ def suggestions(typed: str) -> list[str]:
     """Return names that contain what was typed behind an `@`. Those that begin with it come first."""
     folded = fold(typed)  # Normalizes case and width, like the column `folded_name`.
     pattern = re.escape(folded[:-1]) + _completions(folded[-1:])
-    found = active().filter(Q(folded_name__regex=pattern) | name_contains(typed))
+    members = active().filter(Q(folded_name__regex=pattern) | name_contains(typed))
     rank = Case(When(folded_name__regex=f"^{pattern}", then=0), default=1)
-    return list(found.order_by(rank, "folded_name").values_list("name", flat=True)[:SUGGESTIONS_MAX])
+    return list(members.order_by(rank, "folded_name").values_list("name", flat=True)[:SUGGESTIONS_MAX])
 
 
 def _completions(character: str) -> str:
@@ -44,12 +44,13 @@ def _completions(character: str) -> str:
     initial, vowel, *final = list(unicodedata.normalize("NFD", character))
     if not final:  # The syllable may still get a compound vowel or a final consonant.
         return _composed(f"[{character}-{initial}{_LAST_COMPOUND.get(vowel, vowel)}{_LAST_FINAL}]")
-    # The final consonant, or the second half of a double one such as NIEUN-CIEUC, may begin the next syllable.
-    *staying, moving = unicodedata.name(final[0]).split()[-1].split("-")
-    shorter = initial + vowel + "".join(unicodedata.lookup(f"HANGUL JONGSEONG {name}") for name in staying)
-    following = _completions(unicodedata.lookup(f"HANGUL CHOSEONG {moving}"))  # CHOSEONG: initial. JONGSEONG: final.
-    return f"({character}|{_composed(shorter)}{following})"
+    # The final consonant, or the second half of a double one, may begin the next syllable: 짛 becomes 지후. The halves are read
+    # from the Unicode name, such as HANGUL JONGSEONG NIEUN-CIEUC. JONGSEONG means final consonant, and CHOSEONG initial.
+    *kept_consonants, next_initial = unicodedata.name(final[0]).split()[-1].split("-")
+    short_syllable = initial + vowel + "".join(unicodedata.lookup(f"HANGUL JONGSEONG {name}") for name in kept_consonants)
+    next_syllable = _completions(unicodedata.lookup(f"HANGUL CHOSEONG {next_initial}"))
+    return f"({character}|{_composed(short_syllable)}{next_syllable})"
 
 
 def _composed(text: str) -> str:
-    return unicodedata.normalize("NFC", text)
+    return unicodedata.normalize("NFC", text)  # Joins consonants and vowels into syllables.

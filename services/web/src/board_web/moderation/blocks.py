@@ -29,7 +29,6 @@ def unblock(user: User, person: User) -> None:
 
 
 def people_blocked_by(user: User) -> list[User]:
-    """Return the blocked users, most recently blocked first."""
     return [row.blocked for row in Block.objects.filter(user=user).select_related("blocked").order_by("-id")]
 
 

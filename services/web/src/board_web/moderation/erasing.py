@@ -18,15 +18,15 @@ INTERVAL_SECONDS = 3600.0
 
 
 def erase_expired() -> None:
-    """Blank the expired copies and release their pictures. Files left by an OSError are removed by the picture sweeper."""
+    """Blank the expired copies, and delete the files of pictures that were deleted but kept as evidence for those copies."""
     for text_id in list(reports.expired_texts().filter(is_erased=False).values_list("id", flat=True)):
         pictures = ReportedPicture.objects.filter(text_id=text_id)
         released = list(pictures)
         with unit_of_work():
             ReportedText.objects.filter(id=text_id).update(title="", content="", is_erased=True)
             pictures.delete()
-        if released:
-            remove_released(released[0].owner_id, {picture.picture_id for picture in released})  # Only if deleted meanwhile.
+        if released:  # All have the same owner. After an OSError here, the hourly sweep of pictures removes the files.
+            remove_released(released[0].owner_id, {picture.picture_id for picture in released})
 
 
 def needs_purge() -> bool:

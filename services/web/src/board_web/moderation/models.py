@@ -15,8 +15,6 @@ COPY_RETENTION = timedelta(days=30)
 
 
 class Kind(models.TextChoices):
-    """What can be reported."""
-
     ARTICLE = "article"
     COMMENT = "comment"
 

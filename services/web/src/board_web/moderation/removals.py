@@ -1,9 +1,9 @@
 """Removes all posts, comments and likes of a suspended user, in batches.
 
 The staff's request removes the first batches. A background worker component removes the rest, retries while a service is down,
-and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job. A round is one period of
-removing batches. The job's `Removal` row is finished when `clean_at`, the time at which nothing was left, has reached
-`watch_until`.
+and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job. It runs in rounds of
+about a second. A job (a `Removal` row) is finished once a round that began after `watch_until` has left nothing to remove;
+`clean_at` is the start of the last such clean round.
 """
 
 import logging
@@ -24,8 +24,8 @@ from board_web.moderation import reports
 from board_web.moderation.models import Removal
 
 log = logging.getLogger(__name__)
-WATCH = timedelta(seconds=30)  # Services learn of revoked tokens within a few seconds.
-# A round starts no batch after this time: staff are waiting for their page, and the suspension may have been lifted.
+WATCH = timedelta(seconds=30)  # How long to keep checking: the user can write until the services learn of revoked tokens.
+# Rounds are short, because staff wait for their page during the first, and a lifted suspension is noticed only between rounds.
 ROUND_SECONDS = 1.0
 # The worker ignores a job for this long, because the staff's request runs the first round.
 HEAD_START = timedelta(seconds=3)
@@ -45,21 +45,22 @@ def start(person: User, *, by: User, reason: str) -> bool:
 
 def run_round(removal: Removal) -> bool:
     """Remove batches for up to ROUND_SECONDS, skipping services that fail. Return whether more can be removed now."""
-    began, ends = timezone.now(), time.monotonic() + ROUND_SECONDS
+    round_began_at = timezone.now()
+    deadline = time.monotonic() + ROUND_SECONDS
     has_more, has_failed = True, False
     # If the deciding user is no longer staff, act as the suspended user, who may always remove their own texts.
-    by = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
+    actor = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
     row = Removal.objects.filter(user_id=removal.user_id)
-    steps = writings.remove_in_batches(("articles", "comments", "likes"), removal.user_id, by=by, reason=removal.reason)
-    while has_more and time.monotonic() < ends:
-        removed, errors, has_more = next(steps)
-        if any(removed.values()):
-            row.update(**{kind: F(kind) + count for kind, count in removed.items()})
+    batches = writings.remove_in_batches(("articles", "comments", "likes"), removal.user_id, by=actor, reason=removal.reason)
+    while has_more and time.monotonic() < deadline:
+        removed_counts, errors, has_more = next(batches)
+        if any(removed_counts.values()):
+            row.update(**{kind: F(kind) + count for kind, count in removed_counts.items()})
         has_failed |= bool(errors)
-        if not removal.is_delayed:
+        if not removal.is_delayed:  # If the previous round failed too, the outage is already in the log.
             for kind, error in errors.items():
                 log.warning("failed to remove the %s of user %s, will retry: %s", kind, removal.user_id, error)
-    clean_at = None if has_more or has_failed else began
+    clean_at = None if has_more or has_failed else round_began_at
     row.update(clean_at=clean_at, is_delayed=has_failed, was_delayed=removal.was_delayed or has_failed)
     return has_more
 
@@ -77,7 +78,7 @@ def resume_all() -> bool:
         try:
             revoking.announce()  # Copies the token revocations to Valkey, where the services read them.
         except RedisError:
-            # Without Valkey the services do not learn that the user's tokens are revoked.
+            # Without Valkey the services do not learn that the user's tokens are revoked, so keep watching for longer.
             Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
         has_more |= run_round(removal)
     return has_more
@@ -92,7 +93,7 @@ class Remover(LeaderPeriodic):
         super().__init__(INTERVAL_SECONDS)
 
     def run_once(self, stop: threading.Event) -> bool:
-        return bool(plain_sql.rows(_ANY_UNFINISHED)) and resume_all()
+        return bool(plain_sql.rows(_ANY_UNFINISHED)) and resume_all()  # The plain SQL keeps idle checks cheap.
 
 
 def make_remover() -> Remover:

@@ -42,8 +42,8 @@ class Case:
     @property
     def reason(self) -> Reason:
         """The most frequent reason among the shown reports. It is `OTHER` only if they give no other reason."""
-        given = [report.reason for report in self.reports if report.reason != Reason.OTHER]
-        return Reason(max(given, key=given.count, default=Reason.OTHER))
+        reasons = [report.reason for report in self.reports if report.reason != Reason.OTHER]
+        return Reason(max(reasons, key=reasons.count, default=Reason.OTHER))
 
     @property
     def suggested_reason(self) -> str:
@@ -53,8 +53,8 @@ class Case:
 
 def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, Any] | None = None) -> bool:
     """Return whether the member has an open report about this item; with `subject`, about that version of its text."""
-    found = _open().filter(reporter=user, kind=kind, subject_id=subject_id)
-    return (found if subject is None else _with_wording(found, subject)).exists()
+    own_reports = _open().filter(reporter=user, kind=kind, subject_id=subject_id)
+    return (own_reports if subject is None else _with_wording(own_reports, subject)).exists()
 
 
 def wording_of(subject: Mapping[str, Any]) -> tuple[str, str]:
@@ -63,9 +63,9 @@ def wording_of(subject: Mapping[str, Any]) -> tuple[str, str]:
     return " / ".join(filter(None, others)), subject["content"]
 
 
-def _with_wording(among: QuerySet[Report], subject: Mapping[str, Any]) -> QuerySet[Report]:
+def _with_wording(reports: QuerySet[Report], subject: Mapping[str, Any]) -> QuerySet[Report]:
     title, content = wording_of(subject)
-    return among.filter(text__title=title, text__content=content)
+    return reports.filter(text__title=title, text__content=content)
 
 
 @transaction.atomic
@@ -83,7 +83,7 @@ def report(
     now = timezone.now()
     recent = Report.objects.filter(reporter=user, created_at__gt=now - WINDOW).aggregate(n=Count("id"), first=Min("created_at"))
     if recent["n"] >= PER_WINDOW:
-        raise TooMany(math.ceil((recent["first"] + WINDOW - now).total_seconds()))
+        raise TooMany(math.ceil((recent["first"] + WINDOW - now).total_seconds()))  # Seconds until the oldest stops counting.
     Report.objects.create(
         reporter=user,
         kind=kind,
@@ -97,9 +97,9 @@ def report(
 
 
 def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedText | None:
-    """Return a stored copy of the text. It keeps only the author's pictures, so a link cannot expose or preserve others'."""
-    if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
-        return same.text
+    """Store a copy of the text, or reuse an open report's. Others' pictures are left out, or a link could expose or keep them."""
+    if earlier_report := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
+        return earlier_report.text
     title, content = wording_of(subject)
     text = ReportedText.objects.create(title=title, content=content)
     ids = {address.id for address in picture_addresses.find(text.content)}
@@ -122,33 +122,36 @@ def case_of(kind: Kind, subject_id: int) -> Case | None:
     return next(iter(_cases(_open().filter(kind=kind, subject_id=subject_id), slice(1))), None)
 
 
-def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
-    """Group these reports into cases, oldest first, and load the slice `part` with the first SHOWN_MAX reports of each."""
-    subjects = among.values_list("kind", "subject_id").annotate(count=Count("id"), first=Min("id"), last=Max("id"))
-    found = {(kind, key): Case(kind, key, count, last) for kind, key, count, _, last in subjects.order_by("first")[part]}
-    among = among.filter(subject_id__in=[subject_id for _, subject_id in found])
+def _cases(reports: QuerySet[Report], page: slice) -> list[Case]:
+    """Group these reports into cases, oldest first, and load the slice `page` with the first SHOWN_MAX reports of each."""
+    subjects = reports.values_list("kind", "subject_id").annotate(count=Count("id"), first=Min("id"), last=Max("id"))
+    case_by_subject = {
+        (kind, subject_id): Case(kind, subject_id, count, last_id)
+        for kind, subject_id, count, _first_id, last_id in subjects.order_by("first")[page]
+    }
+    reports = reports.filter(subject_id__in=[subject_id for _, subject_id in case_by_subject])
     place = Window(RowNumber(), partition_by=(F("kind"), F("subject_id")), order_by="id")  # A report's rank within its case.
-    for row in among.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
-        if case := found.get((row.kind, row.subject_id)):
+    for row in reports.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
+        if case := case_by_subject.get((row.kind, row.subject_id)):
             case.reports.append(row)
-    _add_texts(found, among)
-    return list(found.values())
+    _add_texts(case_by_subject, reports)
+    return list(case_by_subject.values())
 
 
-def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> None:
-    """Load each case's texts. Reports about versions beyond SHOWN_MAX stay open for the next decision."""
-    wordings = among.exclude(text=None).values_list("kind", "subject_id", "text_id").annotate(first=Min("id"))
-    shown: dict[tuple[str, int], list[int]] = {key: [] for key in found}
-    for kind, subject_id, text_id, first in wordings.order_by("first"):
-        if (key := (kind, subject_id)) not in found:
+def _add_texts(case_by_subject: dict[tuple[str, int], Case], reports: QuerySet[Report]) -> None:
+    """Load up to SHOWN_MAX versions of each case's text. If there are more, lower `last_id`, so that their reports stay open."""
+    versions = reports.exclude(text=None).values_list("kind", "subject_id", "text_id").annotate(first=Min("id"))
+    text_ids: dict[tuple[str, int], list[int]] = {key: [] for key in case_by_subject}
+    for kind, subject_id, text_id, first_report_id in versions.order_by("first"):
+        if (key := (kind, subject_id)) not in case_by_subject:  # `reports` is filtered by id only, not by kind.
             continue
-        if len(shown[key]) < SHOWN_MAX:
-            shown[key].append(text_id)
+        if len(text_ids[key]) < SHOWN_MAX:
+            text_ids[key].append(text_id)
         else:
-            found[key].last_id = min(found[key].last_id, first - 1)  # Just before the first report about an unshown version.
-    texts = ReportedText.objects.in_bulk([text_id for ids in shown.values() for text_id in ids])
-    for key, ids in shown.items():
-        found[key].texts = [texts[text_id] for text_id in ids]
+            case_by_subject[key].last_id = min(case_by_subject[key].last_id, first_report_id - 1)
+    texts = ReportedText.objects.in_bulk([text_id for ids in text_ids.values() for text_id in ids])
+    for key, ids in text_ids.items():
+        case_by_subject[key].texts = [texts[text_id] for text_id in ids]
 
 
 def recently_closed() -> QuerySet[Report]:
@@ -160,15 +163,15 @@ def recently_closed() -> QuerySet[Report]:
 
 def expired_texts() -> QuerySet[ReportedText]:
     """Return the copies that no open or recently closed report needs, including those already erased."""
-    needing = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_RETENTION), text__isnull=False)
-    return ReportedText.objects.exclude(id__in=needing.values("text_id"))
+    retaining = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_RETENTION), text__isnull=False)
+    return ReportedText.objects.exclude(id__in=retaining.values("text_id"))
 
 
 def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) -> None:
-    """Close the reports without changing the post or comment. If any was open, log that as a decision."""
+    """Close the reports without changing the post or comment. If any was open, add a decision to the moderation log."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
     event = NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
-    with unit_of_work():
+    with unit_of_work():  # One transaction for the rows and the outbox event.
         if close(kind, subject_id, up_to=up_to):
             decision.save(force_insert=True)
             publish(event, time=decision.created_at)
@@ -180,7 +183,6 @@ def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
 
 
 def close_about(writer: User) -> None:
-    """Close the reports about everything that this user wrote."""
     _close(Q(writer=writer))
 
 
@@ -189,8 +191,8 @@ def close_without_copy(writer: User) -> None:
     _close(Q(writer=writer, text=None))
 
 
-def _close(which: Q) -> int:
-    return _open().filter(which).update(is_open=False, note="", closed_at=timezone.now())
+def _close(condition: Q) -> int:
+    return _open().filter(condition).update(is_open=False, note="", closed_at=timezone.now())
 
 
 def _open() -> QuerySet[Report]:

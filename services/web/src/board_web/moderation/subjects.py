@@ -23,7 +23,6 @@ ACTIONS = {Kind.ARTICLE: (*SETS, *CLEARS, "move"), Kind.COMMENT: ("hide", "resto
 
 
 def address_of(kind: str, subject_id: int | str) -> str:
-    """Return the path of the page that shows a post or comment."""
     return cached_reverse("pages:article" if kind == Kind.ARTICLE else "pages:comment", subject_id)
 
 

@@ -23,35 +23,37 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def _list(request: HttpRequest, user: User, *, is_full: bool = False) -> HttpResponse:
-    """Render the followed posts and existing boards. `is_full` reports that the member has reached the limit of follows."""
-    found = service.follows(user, page_size=ROWS, cursor=request.GET.get("before") or None)
-    follows = [follow for follow in found["items"] if follow["following"]]
+    """Render the followed posts and boards. `is_full` reports that the member has reached the limit of follows."""
+    page = service.follows(user, page_size=ROWS, cursor=request.GET.get("before") or None)
+    follows = [follow for follow in page["items"] if follow["following"]]
+    # A follow has either an `article_id` or a `board_id`. Add the board's details, and drop follows of unknown boards.
     items = [follow | {"board": follow["board_id"] and board.boards.by_id(follow["board_id"])} for follow in follows]
-    context = found | {"items": [follow for follow in items if follow["board"] or follow["article_id"]], "is_full": is_full}
+    context = page | {"items": [follow for follow in items if follow["board"] or follow["article_id"]], "is_full": is_full}
     return render(request, "notifications/follows.html", context, status=HTTPStatus.CONFLICT if is_full else HTTPStatus.OK)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def follow_post(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    choices = reverse("notifications:mute", args=[article_id])  # The page for following or muting this post.
-    return _change(request, user, f"articles/{article_id}", choices) if request.method == "POST" else see_other(choices)
+    mute_page = reverse("notifications:mute", args=[article_id])  # The page for following or muting this post.
+    return _change(request, user, f"articles/{article_id}", mute_page) if request.method == "POST" else see_other(mute_page)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def follow_board(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     """Follow or unfollow a board. This is a separate page, so that the board's list needs no request for the state."""
-    shown = board.boards.by_slug(slug)
-    if shown is None:
+    this_board = board.boards.by_slug(slug)
+    if this_board is None:
         raise Http404
-    subject = f"boards/{shown['id']}"
+    subject = f"boards/{this_board['id']}"
     if request.method == "POST":
         return _change(request, user, subject, request.path)
-    return render(request, "notifications/board.html", {"board": shown, "following": service.is_following(user, subject)})
+    return render(request, "notifications/board.html", {"board": this_board, "following": service.is_following(user, subject)})
 
 
 def _change(request: HttpRequest, user: User, subject: str, back: str) -> HttpResponse:
+    """Follow `subject` ("articles/ID" or "boards/ID"), or unfollow it with `following=0`. A 409 means too many follows."""
     try:
         service.follow_set(user, subject, following=request.POST.get("following") != "0")
     except Refused as refusal:
@@ -72,9 +74,9 @@ def announce(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method != "POST":
         return render(request, "notifications/announce.html", context)
     try:
-        service.announce(user, article_id)
+        service.announce(user, article_id)  # Refused with 409 if the post is hidden, or has not reached that service yet.
     except Refused as refusal:
         if refusal.status != HTTPStatus.CONFLICT:
-            raise  # A 409 means that the post is hidden, or has not reached the notification service yet.
+            raise
         return render(request, "notifications/announce.html", context | {"is_refused": True}, status=HTTPStatus.CONFLICT)
     return see_other(request.path)

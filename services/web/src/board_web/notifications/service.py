@@ -28,7 +28,6 @@ def mark(user: User, state: str, up_to: str | None) -> NotificationCounts:
 
 
 def read(user: User, notification_id: int) -> Notification:
-    """Mark a notification as read, and return it."""
     return cast("Notification", _ask(user, "PUT", f"notifications/{notification_id}/read"))
 
 

@@ -36,7 +36,6 @@ _LINK_OR_PICTURE = re.compile(r'<(?:a|img) [^>]*?(?:href|src)="([^"#?]+)(?:[^>]*
 
 
 def of_board(board_id: int | str) -> str:
-    """Return who may read a board, one of `policy.AUDIENCES`."""
     return reader.scope().policy.audience_of_board(int(board_id))
 
 
@@ -53,8 +52,6 @@ def of_post(article_id: int | str) -> str | None:
 
 
 class Warnings(NamedTuple):
-    """The warnings about one text."""
-
     sentences: list[str]
 
     @property
@@ -68,7 +65,7 @@ class Readers:
 
     def __init__(self, request: HttpRequest, writer: User, audience: str) -> None:
         self._request, self._writer, self._audience = request, writer, audience
-        self._visibility = Visibility(writer, replace(reader.scope(), audience=audience))
+        self._visibility = Visibility(writer, replace(reader.scope(), audience=audience))  # Which files this audience may open.
 
     def warnings(self, content: str, title: str = "") -> Warnings:
         sentences = []
@@ -86,22 +83,25 @@ class Readers:
         labels: dict[picture_addresses.Address, str] = {}
         for address, label in self._linked_files(content):
             if address in labels or len(labels) < FILES_MAX:
-                labels[address] = labels.get(address) or label
-        try:
+                labels[address] = labels.get(address) or label  # A file that is linked twice keeps its first non-empty label.
+        try:  # `closed_among` returns the files that the audience cannot open.
             return [labels[address] or address.path for address in self._visibility.closed_among(labels)]
         except (Refused, Unavailable):
             return []
 
     def _linked_files(self, content: str) -> Iterator[tuple[picture_addresses.Address, str]]:
         """Yield this site's files that the rendered text links, with their labels. A URL inside code does not count."""
-        own_hosts = "", self._request.get_host(), urlsplit(origin_of(self._request)).netloc
+        own_hosts = "", self._request.get_host(), urlsplit(origin_of(self._request)).netloc  # "" is for relative URLs.
         for url, description, text in _LINK_OR_PICTURE.findall(markdown.render(content, top_heading=2)):
-            host, path = re.split("(?=/(?:pictures|files)/[^/]*$)|$", re.sub("^[A-Za-z]+://", "", url), maxsplit=1)
+            without_scheme = re.sub("^[A-Za-z]+://", "", url)
+            # Split before a final /pictures/NAME or /files/NAME. Any other URL is split at its end, and gets an empty path.
+            host, path = re.split("(?=/(?:pictures|files)/[^/]*$)|$", without_scheme, maxsplit=1)
             if host.lower() in own_hosts and (address := picture_addresses.parse(path) or picture_addresses.parse_file(path)):
                 yield address, unescape(description or text).strip()
 
     def _excluded_members(self, text: str) -> list[str]:
-        """Return the mentioned members who cannot read the text. Only staff may learn from this who is suspended."""
+        """Return the mentioned members who cannot read the text."""
+        # If the text is for members, only inactive accounts (such as suspended ones) are excluded. Only staff may learn of those.
         if self._audience == EVERYBODY or (self._audience != STAFF and not self._writer.is_staff):
             return []
         names = set(mentioned_by(mentions.words_in(text)).values()) - {None}
@@ -110,5 +110,6 @@ class Readers:
 
 
 def _listed(labels: list[str]) -> str:
-    shown = [isolated(label if len(label) <= LABEL_MAX else f"{label[:LABEL_MAX]}…") for label in labels[:LISTED_MAX]]
-    return ", ".join(shown) + (f" (+{len(labels) - LISTED_MAX})" if len(labels) > LISTED_MAX else "")
+    """Join the first labels, and count the rest. `isolated` keeps right-to-left labels from reordering the sentence."""
+    short_labels = [isolated(label if len(label) <= LABEL_MAX else f"{label[:LABEL_MAX]}…") for label in labels[:LISTED_MAX]]
+    return ", ".join(short_labels) + (f" (+{len(labels) - LISTED_MAX})" if len(labels) > LISTED_MAX else "")

@@ -115,16 +115,18 @@ class ArticleForm(PostForm):
     key = KeyField()
 
     def __init__(self, data: Any, boards: list[tuple[str, str]], chosen: str, audiences: dict[str, str] | None = None) -> None:
-        """`audiences` maps each board's slug to who may read it."""
+        """`boards` are (slug, label) choices, `chosen` is the preselected slug, and `audiences` maps slugs to who may read."""
         super().__init__(data, initial={"board": chosen})
-        field, audiences, none = self.fields["board"], audiences or {}, _("Choose a board")
+        audiences = audiences or {}
+        field, placeholder = self.fields["board"], _("Choose a board")
         assert isinstance(field, forms.ChoiceField)
         field.error_messages["required"] = field.error_messages["invalid_choice"]
         offered = {slug: audiences.get(slug, EVERYBODY) for slug, _label in boards}
-        field.widget.attrs |= {"data-audiences": json.dumps(offered), "data-none": none}
-        # If the chosen board is not offered, a browser would select the first one, which may have more readers.
-        is_missing = self["board"].value() not in offered and (self.is_bound or audiences.get(chosen, EVERYBODY) != EVERYBODY)
-        field.choices = [("", none), *boards] if is_missing else boards
+        field.widget.attrs |= {"data-audiences": json.dumps(offered), "data-none": placeholder}  # For drafts.js.
+        # If the chosen board is not offered, a browser selects the first one, which may have more readers. That is harmless
+        # only in a fresh form for a public board, so otherwise the list begins with an empty choice.
+        is_fresh_and_public = not self.is_bound and audiences.get(chosen, EVERYBODY) == EVERYBODY
+        field.choices = boards if self["board"].value() in offered or is_fresh_and_public else [("", placeholder), *boards]
 
 
 class EditForm(PostForm):

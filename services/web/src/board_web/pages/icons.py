@@ -22,7 +22,6 @@ _SVG = (
 
 
 def names_in(sources: Iterable[str]) -> set[str]:
-    """Return the icons that these templates and stylesheets name."""
     return {name for source in sources for name in _NAME.findall(source)}
 
 
@@ -35,7 +34,6 @@ def stylesheet(names: set[str]) -> str:
 
 
 def licence() -> str:
-    """Return the notice that has to accompany copies of the icons."""
     return metadata.distribution("lucide").read_text("licenses/LICENSE") or ""
 
 

@@ -32,28 +32,28 @@ def count(article: Article, seen: Seen) -> int:
 
 def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | None) -> None:
     """Recount each post's `new_comments` without blocked users. If the request fails or is truncated, the estimates stay."""
-    marked = [article for article in articles if article.get("new_comments")]
-    if reader is None or not blocked or not marked:
+    with_new_comments = [article for article in articles if article.get("new_comments")]
+    if reader is None or not blocked or not with_new_comments:
         return
     try:
-        found = board.comment_counts_since({article["id"]: article["seen"].until for article in marked}, reader)
+        page = board.comment_counts_since({article["id"]: article["seen"].until for article in with_new_comments}, reader)
     except (Refused, Unavailable):
         return
-    if not found["has_more"]:
-        counts, left_out = Counter[str](), blocked | {str(reader.id)}
-        for item in found["items"]:
-            counts[item["article_id"]] += 0 if item["writer_id"] in left_out else item["count"]
-        for article in marked:
+    if not page["has_more"]:
+        counts, ignored_writer_ids = Counter[str](), blocked | {str(reader.id)}
+        for item in page["items"]:
+            counts[item["article_id"]] += 0 if item["writer_id"] in ignored_writer_ids else item["count"]
+        for article in with_new_comments:
             article["new_comments"] = counts[article["id"]]
 
 
 def since_of(request: HttpRequest) -> str | None:  # The `?since=` parameter, if it is a valid time.
-    found = request.GET.get(SINCE, "")
+    text = request.GET.get(SINCE, "")
     try:
-        datetime.fromisoformat(found)
+        datetime.fromisoformat(text)
     except ValueError:
         return None
-    return found if _TIME.fullmatch(found) else None
+    return text if _TIME.fullmatch(text) else None
 
 
 def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
@@ -62,18 +62,20 @@ def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPa
     Return template context: `since` (the previous visit), `here` (the new comments) and `more` (later pages may have some).
     """
     seen: Seen | None = article.get("seen")
-    since, reader_id = since_of(request) or (seen.until if seen is not None else None), str(user.id)
+    since = since_of(request) or (seen.until if seen is not None else None)
+    reader_id = str(user.id)
     times = [comment["created_at"] for comment in comments["items"]]
     until = max(article["created_at"], article.get("last_comment_at") or "", seen.until if seen is not None else "", *times)
-    if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):
-        now = Seen(comments["comment_count"], until)
-        if now != seen:
-            visits.note(user.id, int(article["id"]), now)
+    if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):  # A prefetch is not a visit.
+        this_visit = Seen(comments["comment_count"], until)
+        if this_visit != seen:
+            visits.note(user.id, int(article["id"]), this_visit)
     if since is None or since >= until:
         return {}
-    new = [comment for comment in comments["items"] if comment["created_at"] > since and comment["writer_id"] != reader_id]
-    shown = [comment for comment in new if not (comment["deleted"] or comment["is_blocked"] or comment.get("hidden_reason"))]
-    for comment in shown:
+    new_items = [item for item in comments["items"] if item["created_at"] > since and item["writer_id"] != reader_id]
+    visible_items = [item for item in new_items if not (item["deleted"] or item["is_blocked"] or item.get("hidden_reason"))]
+    for comment in visible_items:
         comment["is_new"] = True
-    has_more = comments["next_cursor"] and (SINCE in request.GET or article.get("new_comments", 0) > len(new))
-    return {"since": since, "here": shown, "more": bool(has_more)}
+    # `?since=` means that the member is paging through new comments. Otherwise compare the thread's estimate with this page.
+    has_more = comments["next_cursor"] and (SINCE in request.GET or article.get("new_comments", 0) > len(new_items))
+    return {"since": since, "here": visible_items, "more": bool(has_more)}

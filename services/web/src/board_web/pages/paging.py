@@ -27,10 +27,12 @@ class Place:
     @classmethod
     def of(cls, query: QueryDict) -> Self:
         """Parse a query string. Raises Http404 if `page` or `skip` is out of range."""
-        cursor, number = query.get("before") or None, _number(query.get("page", "1"), range(1, NUMBERED_PAGES + 1))
+        cursor = query.get("before") or None
+        number = _number(query.get("page", "1"), range(1, NUMBERED_PAGES + 1))
         if cursor is None:
             return cls(number, None, number - 1)
-        return cls(number if number > 1 else None, cursor, _number(query.get("skip", "0"), range(max(1, number - 1))))
+        skip = _number(query.get("skip", "0"), range(max(1, number - 1)))  # At least one page lies before the cursor.
+        return cls(number if number > 1 else None, cursor, skip)  # A cursor without `page` is beyond the numbered pages.
 
     @property
     def counted(self) -> int:
@@ -42,13 +44,13 @@ class Place:
         if self.number is not None:
             if number > self.number and next_cursor is not None:  # A later page counts from the end of this one.
                 return _address(sort, page=number, before=next_cursor, skip=number - self.number - 1)
-            if self.cursor is not None and number >= self.number - self.skip:  # This page's cursor still precedes it.
+            if self.cursor is not None and number >= self.number - self.skip:  # The target also lies after this page's cursor.
                 return _address(sort, page=number, before=self.cursor, skip=self.skip + number - self.number)
         return _address(sort, page=number)
 
     def numbers(self, pages: int, next_cursor: str | None, sort: str) -> list[tuple[int, str]]:
         """Return the page numbers with their query strings, or none for a single page. `pages` is the list's total."""
-        if self.number is not None:
+        if self.number is not None:  # Trust the cursor over the total: a next page exists exactly if there is a cursor.
             pages = self.number if next_cursor is None else max(pages, self.number + 1)
         numbers = range(1, min(pages, NUMBERED_PAGES) + 1) if pages > 1 else ()
         return [(number, self.address_of(number, sort, next_cursor)) for number in numbers]

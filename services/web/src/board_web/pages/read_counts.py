@@ -10,30 +10,32 @@ from board_web.visits.recording import Seen, visits
 
 
 def add_views(articles: list[Article], reader: User | None = None) -> None:
-    """Set `view_count` on each post. Opened ones get `seen` (the last visit) and `new_comments`, the others `is_unread`."""
+    """Set `view_count` on each post. If it was opened, set `seen` (last visit) and `new_comments`, else `is_unread`."""
     if not articles:
         return
     ids = {int(article["id"]) for article in articles}
-    views, seen = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
+    view_counts, last_visits = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
     since = unread.since(reader) if reader is not None else ""  # Older posts never count as unread.
     for article in articles:
-        article["view_count"] = views.get(int(article["id"]), 0)
-        if (visit := seen.get(int(article["id"]))) is not None:
+        article["view_count"] = view_counts.get(int(article["id"]), 0)
+        if (visit := last_visits.get(int(article["id"]))) is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
         elif reader is not None:
             article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
 
 
 def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:
-    """Return the view counts and the member's last visits by post id. In the query, a NULL `until` marks a view count."""
-    waiting, among = visits.waiting(user_id, ids), f"article_id IN ({places(ids)})"  # `waiting`: visits not yet stored.
-    found = rows(
-        f"SELECT article_id, view_count, NULL FROM article_views WHERE {among} UNION ALL "  # noqa: S608 - only %s placeholders
-        f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {among}",
+    """Return the view counts and the member's last visits by post id. A row whose `until` time is NULL is a view count."""
+    buffered_visits = visits.waiting(user_id, ids)  # Not in the database yet, and so newer than the stored ones.
+    id_condition = f"article_id IN ({places(ids)})"  # One %s placeholder for each id.
+    result_rows = rows(
+        f"SELECT article_id, view_count, NULL FROM article_views WHERE {id_condition} UNION ALL "  # noqa: S608 - only %s placeholders
+        f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {id_condition}",
         *(*ids, user_id, *ids),
     )
-    views = {article_id: count for article_id, count, until in found if until is None}
-    return views, {article_id: Seen(count, until) for article_id, count, until in found if until is not None} | waiting
+    views = {article_id: count for article_id, count, until in result_rows if until is None}
+    stored_visits = {article_id: Seen(count, until) for article_id, count, until in result_rows if until is not None}
+    return views, stored_visits | buffered_visits
 
 
 def seen_by(reader: User, article_id: int) -> Seen | None:

@@ -9,8 +9,6 @@ PHONE_DEPTH = 2
 
 @dataclass
 class Entry:
-    """A comment with its position in the tree."""
-
     comment: dict[str, Any]
     depth: int
     answers: dict[str, Any] | None  # The parent comment, if the nesting does not show it on a phone.

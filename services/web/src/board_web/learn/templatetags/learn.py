@@ -32,7 +32,6 @@ def facts(outcome: dict[str, Any]) -> list[str]:
 
 @register.filter
 def cleaned_up(outcome: dict[str, Any]) -> list[str]:
-    """Describe what the drill cleaned up afterwards."""
     return cleaning_up(outcome["facts"], get_language() or "ko")
 
 

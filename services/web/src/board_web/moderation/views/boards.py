@@ -44,14 +44,14 @@ class BoardForm(Form):
     listed = forms.BooleanField(label=_("Show in the menu"), required=False, initial=True)
 
     def clean(self) -> dict[str, Any]:
-        given = self.cleaned_data
-        # A form without this field must not make a private board public.
-        if not given.get("reading"):
-            given.pop("reading", None)
-        korean, english = given.get("name_ko"), given.get("name_en")
+        values = self.cleaned_data
+        # If the POST lacks `reading`, send no value, so that a private board does not become public.
+        if not values.get("reading"):
+            values.pop("reading", None)
+        korean, english = values.get("name_ko"), values.get("name_en")
         if korean == english == "":
             self.add_error("name_ko", gettext("Enter the board's name."))
-        return given | {"name_ko": korean or english, "name_en": english or korean}
+        return values | {"name_ko": korean or english, "name_en": english or korean}
 
 
 class NewBoardForm(BoardForm):
@@ -67,17 +67,18 @@ class NewBoardForm(BoardForm):
     )
 
     def clean_slug(self) -> str:
+        """Return the typed slug. Without one, derive it from the name, or else take the first free `board-N`."""
         slug: str = self.cleaned_data["slug"].lower()
-        taken = {*board.MACHINES, *(existing["slug"] for existing in board.boards.all())}  # MACHINES: slugs for test traffic.
-        if slug in taken:
+        taken_slugs = {*board.MACHINES, *(existing["slug"] for existing in board.boards.all())}  # MACHINES: for test traffic.
+        if slug in taken_slugs:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
         # A form that is sent twice would otherwise make two boards, and boards are never removed.
         if not slug and any(name in (existing["name_en"], existing["name_ko"]) for existing in board.boards.all()):
             raise forms.ValidationError(gettext("A board has this name already. To make another, give it an address."))
-        from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")  # The fallbacks for an empty slug.
-        numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
-        return next(candidate for candidate in (slug, from_name, *numbered) if candidate and candidate not in taken)
+        name_slug: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
+        numbered_slugs = (f"board-{number}" for number in range(1, len(taken_slugs) + 2))
+        return next(candidate for candidate in (slug, name_slug, *numbered_slugs) if candidate and candidate not in taken_slugs)
 
 
 class MoveForm(Form):
@@ -102,30 +103,30 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
 
 def list_context() -> dict[str, Any]:
     """Return the template context of _boards.html."""
-    return {"rows": _rows(), "is_for_members": reader.scope().policy.site == MEMBERS}
+    return {"rows": _rows(), "is_for_members": reader.scope().policy.site == MEMBERS}  # Guests may not read the site at all.
 
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:
     """Return each board with the positions for moving it up and down (None at the ends). Boards for test traffic are skipped."""
-    shown = [(at, listed) for at, listed in enumerate(board.boards.all(), 1) if listed["slug"] not in board.MACHINES]
-    positions = [None, *(at for at, _board in shown), None]
-    return [(listed, positions[index], positions[index + 2]) for index, (_at, listed) in enumerate(shown)]
+    rows = [(position, item) for position, item in enumerate(board.boards.all(), 1) if item["slug"] not in board.MACHINES]
+    positions = [None, *(position for position, _item in rows), None]  # A row's own position is at `index + 1`.
+    return [(item, positions[index], positions[index + 2]) for index, (_position, item) in enumerate(rows)]
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def edit(request: HttpRequest, user: User, slug: str) -> HttpResponse:
-    shown = _find(slug)
-    form = BoardForm(request.POST or None, initial=shown)
+    stored_board = _find(slug)
+    form = BoardForm(request.POST or None, initial=stored_board)
     if form.is_valid():
         try:
-            board.board_change(user, shown["id"], form.cleaned_data)
+            board.board_change(user, stored_board["id"], form.cleaned_data)
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
             current.mark_saved(Step.BOARDS)
             return see_other(SAVED)
-    return form_page(request, "moderation/edit_board.html", form, shown=shown)
+    return form_page(request, "moderation/edit_board.html", form, shown=stored_board)
 
 
 @require_POST
@@ -142,7 +143,7 @@ def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
 def _find(slug: str) -> Board:
     """Load the board bypassing the cache, or a form could undo a change made through the REST API."""
     board.boards.reload()
-    found = board.boards.by_slug(slug)
-    if found is None:
+    stored_board = board.boards.by_slug(slug)
+    if stored_board is None:
         raise Http404
-    return found
+    return stored_board

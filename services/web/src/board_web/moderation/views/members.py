@@ -27,23 +27,26 @@ BLOCKS = reverse_lazy("moderation:blocks")
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
-    """Show and process the report form, or confirm that this member has already sent it."""
-    signed, back = request.POST.get(shown.FIELD, ""), subjects.address_of(kind, subject_id)
-    if subject := shown.read(signed, user, kind, subject_id):  # The text as the member saw it, from a signed hidden field.
+    """Show and process the form for reporting a post or comment (the subject), or confirm that this member has sent it."""
+    back = subjects.address_of(kind, subject_id)
+    # The form carries the text as the member saw it, signed by `shown`, so that the author cannot edit it away meanwhile.
+    signed_text = request.POST.get(shown.FIELD, "")
+    if subject := shown.read(signed_text, user, kind, subject_id):
         # Take only the name and avatar from the result: for a deleted account, `add_names` also blanks the text.
-        people.add_names([named := dict(subject)])
-        subject |= {key: named[key] for key in ("writer", "has_page", "picture_hash")}
-    else:
+        with_author = dict(subject)
+        people.add_names([with_author])
+        subject |= {key: with_author[key] for key in ("writer", "has_page", "picture_hash")}
+    else:  # The form is new, or its signature is invalid or expired: fetch the current text.
         try:
             subject = dict(subjects.read(kind, subject_id, user))
         except Refused:
             if request.method == "POST" or not reports.has_reported(user, kind, subject_id):
                 raise
             return render(request, "moderation/reported.html")  # The text is gone, but this member's report is still open.
-        signed = shown.sign(subject, user, kind, subject_id)
-    context = {"subject": subject, "back": back, "shown": signed}
+        signed_text = shown.sign(subject, user, kind, subject_id)
+    context = {"subject": subject, "back": back, "shown": signed_text}
     form = ReportForm(request.POST if request.method == "POST" else None)
-    if subject["writer_id"] == str(user.id):
+    if subject["writer_id"] == str(user.id):  # Members cannot report their own texts.
         return render(request, "moderation/reported.html", context | {"is_mine": True})
     if form.is_valid():
         try:
@@ -87,8 +90,8 @@ def show_blocks(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def _list(request: HttpRequest, user: User, status: HTTPStatus) -> HttpResponse:
-    people = blocks.people_blocked_by(user)
+    blocked_people = blocks.people_blocked_by(user)
     # One query fills the cache for all avatars.
-    people_of(person.id for person in people)
-    context = {"people": people, "is_full": len(people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
+    people_of(person.id for person in blocked_people)
+    context = {"people": blocked_people, "is_full": len(blocked_people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
     return render(request, "moderation/blocks.html", context, status=status)

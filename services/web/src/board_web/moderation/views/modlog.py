@@ -58,14 +58,14 @@ def show(request: HttpRequest) -> HttpResponse:
     if before is None and request.GET.get("before"):
         raise Http404
     # `part` starts a request in a thread. `part_or_none` waits for it, and returns None if that service is down.
-    asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
-    readable = log.readable_page(reader.scope(), before_id=before, size=ROWS + 1)[0]
-    own = [cast("Decision", DecisionOutput(decision).data) for decision in readable]  # This service's own log.
-    logs = [own, *map(part_or_none, asked)]
-    merged = sorted((decision for found in logs for decision in found or []), key=lambda decision: -int(decision["id"]))
-    entries = [_entry(decision) for decision in merged[:ROWS]]
+    futures = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
+    readable, _next_id = log.readable_page(reader.scope(), before_id=before, size=ROWS + 1)  # An extra row shows that more exist.
+    own_log = [cast("Decision", DecisionOutput(decision).data) for decision in readable]  # In the other services' format.
+    logs = [own_log, *map(part_or_none, futures)]
+    decisions = sorted((decision for page in logs for decision in page or []), key=lambda decision: -int(decision["id"]))
+    entries = [_entry(decision) for decision in decisions[:ROWS]]
     people.add_names(person for entry in entries for person in (entry["staff"], entry["person"]) if person)
-    context = {"entries": entries, "is_partial": None in logs, "older": entries[-1]["id"] if len(merged) > ROWS else None}
+    context = {"entries": entries, "is_partial": None in logs, "older": entries[-1]["id"] if len(decisions) > ROWS else None}
     return render(request, "moderation/modlog.html", context)
 
 
@@ -82,6 +82,6 @@ def _entry(decision: Decision) -> Json:
         **decision,
         "what": ACTIONS.get((kind, action), action),
         "address": address_of(kind, decision["subject_id"]) if has_page else None,
-        "staff": {"writer_id": decision["staff_id"]} if decision["staff_id"] else None,
+        "staff": {"writer_id": decision["staff_id"]} if decision["staff_id"] else None,  # `add_names` looks up `writer_id`.
         "person": {"writer_id": decision["subject_id"]} if kind == log.USER else None,
     }

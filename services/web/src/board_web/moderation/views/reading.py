@@ -50,14 +50,15 @@ class AccessForm(ReadingForm):
             policy = board.site_reading()  # `site` is EVERYBODY or MEMBERS.
         except Unavailable:
             policy = {"site": None, "site_is_fixed": False}  # The article service is down, so who may read is unknown.
-        stored = {"reading": policy["site"], "mode": admission.mode(), "approval": admission.needs_approval()}
-        super().__init__(None if sent is None else stored | sent, initial=stored)
-        self.fields["reading"].required = policy["site"] is not None
-        self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""
+        stored_values = {"reading": policy["site"], "mode": admission.mode(), "approval": admission.needs_approval()}
+        super().__init__(None if sent is None else stored_values | sent, initial=stored_values)
+        self.fields["reading"].required = policy["site"] is not None  # During an outage, the other fields can still be saved.
+        self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""  # The template names this setting.
         # Maps each field that cannot be changed to the environment variable that fixes it.
         self.fixed = {"reading": f"BOARD_READING={MEMBERS}"} if policy["site_is_fixed"] else {}
-        # BOARD_SIGN_UP locks the mode, unless `manage.py signup` has overruled it or the board is older than the settings page.
-        if stored["mode"] == settings.SIGN_UP and not current.site.is_upgraded:
+        # BOARD_SIGN_UP locks the mode, with two exceptions: `manage.py signup` has stored a different mode, or the site had
+        # accounts before the settings page existed (`is_upgraded`).
+        if stored_values["mode"] == settings.SIGN_UP and not current.site.is_upgraded:
             self.fixed["mode"] = self.variable
 
     def clean(self) -> None:

@@ -40,7 +40,6 @@ UNCHANGED, EDITED, GONE, UNKNOWN = "unchanged", "edited", "gone", "unknown"
 
 
 def page_number(request: HttpRequest) -> int:
-    """Return the value of `?page=`. Raises Http404 if it is not a valid page number."""
     if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
         raise Http404
     return int(page)
@@ -59,49 +58,47 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
 
 def cards_of(cases: list[reports.Case], user: User) -> list[dict[str, Any]]:
     """Build the `entry` of _card.html for each case."""
-    found = _subjects_of(cases, user)
+    subjects_by_kind = _subjects_of(cases, user)
     # One query fills the cache for all avatars.
     selectors.people_of(report.writer_id for case in cases for report in case.reports if report.writer_id)
-    return [
-        {
-            "case": case,
-            "address": subjects.address_of(case.kind, case.subject_id),
-            "subject": (subject := (found.get(case.kind) or {}).get(str(case.subject_id))),
-            "change": UNKNOWN if found.get(case.kind) is None else _change_since(case, subject),
-        }
-        for case in cases
-    ]
+    cards: list[dict[str, Any]] = []
+    for case in cases:
+        address = subjects.address_of(case.kind, case.subject_id)
+        subject_by_id = subjects_by_kind.get(case.kind)  # None while the service is down.
+        subject = None if subject_by_id is None else subject_by_id.get(str(case.subject_id))
+        change = UNKNOWN if subject_by_id is None else _change_since(case, subject)
+        cards.append({"case": case, "address": address, "subject": subject, "change": change})
+    return cards
 
 
 def _origin(request: HttpRequest) -> str:
-    """Return the page from which staff came: the overview or the queue."""
     return reverse("staff:overview") if request.GET.get(FROM_QUEUE) == "overview" else str(QUEUE)
 
 
 def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
     """Return how the text has changed since it was reported. `subject` is None if its service no longer has it."""
-    if subject is None or subject.get("deleted") or subject.get("is_emptied"):
+    if subject is None or subject.get("deleted") or subject.get("is_emptied"):  # Emptied: only its comments remain.
         return GONE
-    present = reports.wording_of(subject)
-    return EDITED if any((text.title, text.content) != present for text in case.texts) else UNCHANGED
+    current_wording = reports.wording_of(subject)
+    return EDITED if any((text.title, text.content) != current_wording for text in case.texts) else UNCHANGED
 
 
 def _last_seen(request: HttpRequest) -> int | None:
     """Return the id of the newest report that staff saw on the page, or 0 if it had none. Later reports stay open."""
-    seen = request.POST.get("up_to", "")
-    return 0 if seen == "0" else parse_id(seen)
+    report_id = request.POST.get("up_to", "")
+    return 0 if report_id == "0" else parse_id(report_id)  # None if the field is missing or invalid, which closes all reports.
 
 
 def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Article | Comment] | None]:
     """Fetch the cases' existing posts and comments, by kind and id. A kind maps to None if its service is down."""
     ids = {kind: [str(case.subject_id) for case in cases if case.kind == kind] for kind in Kind}
-    asked: dict[Kind, Future[Sequence[Article | Comment]]] = {
+    futures: dict[Kind, Future[Sequence[Article | Comment]]] = {
         Kind.ARTICLE: part(lambda: board.article_states(ids[Kind.ARTICLE]) if ids[Kind.ARTICLE] else []),
         Kind.COMMENT: part(lambda: board.comment_states(ids[Kind.COMMENT], user) if ids[Kind.COMMENT] else []),
     }
-    found = {kind: part_or_none(future) for kind, future in asked.items()}
-    people.add_names(subject for items in found.values() for subject in items or [])
-    return {kind: None if items is None else {subject["id"]: subject for subject in items} for kind, items in found.items()}
+    responses = {kind: part_or_none(future) for kind, future in futures.items()}
+    people.add_names(subject for items in responses.values() for subject in items or [])
+    return {kind: None if items is None else {subject["id"]: subject for subject in items} for kind, items in responses.items()}
 
 
 @require_POST
@@ -128,7 +125,7 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
             raise
         # Show the form without the subject, so that the typed reason is not lost.
         return form_page(request, "moderation/decide_again.html", form, action=action, board_id=request.POST.get("board", ""))
-    # The other buttons need no reason, so the browser must not ask for one.
+    # Only hiding needs a reason. All buttons share the form, so the browser must not insist on one.
     form.use_required_attribute = False
     case = reports.case_of(kind, subject_id)
     context = {

@@ -101,16 +101,17 @@ def as_called(text: str) -> str:
 def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """Render the rows of a list of posts. `with_boards` adds each post's board."""
     now, language, scope = _this_minute(), _language(), reader_scope()
-    # Rows link to the Kafka console only if the reader may open it. While any board is private, only staff may.
-    is_open = mode.opens_console() or (settings.CONSOLE_IS_PUBLIC and not mode.is_club())
-    has_console = is_open and (scope.policy.is_public or scope.audience == STAFF)
+    # Rows link to the Kafka monitoring pages (the console) if the reader may open them. The site's mode (learner or club) can
+    # overrule the setting. While any board is private, only staff may.
+    console_is_public = mode.opens_console() or (settings.CONSOLE_IS_PUBLIC and not mode.is_club())
+    has_console = console_is_public and (scope.policy.is_public or scope.audience == STAFF)
     rows = [
         _render(
             "pages/_row.html",
-            _shown(item, ROW),
+            _hashable_fields(item, ROW),
             (
                 ("time", short_time(item["created_at"], now, language)),
-                ("board", _shown(item["board"], BOARD) if with_boards and item["board"] else ()),
+                ("board", _hashable_fields(item["board"], BOARD) if with_boards and item["board"] else ()),
                 ("has_console", has_console),
             ),
             language,
@@ -124,20 +125,20 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
 def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted: str) -> SafeString:
     """Render a page of comments as nested list items. The cache key has all that is shown, so it is never stale.
 
-    `deleted` places the notice about a deletion: the id of the comment that follows it, or "1" for the end.
+    After the reader has deleted a comment, `deleted` says where to show a notice: before the comment with this id, or "1": last.
     """
     now, reader_id = timezone.localtime(), str(reader.id)
-    own = [comment for comment in comments if comment["writer_id"] == reader_id]
-    warnings = {comment["id"]: warning for comment in own if (warning := mention_warning(reader, comment.get("content")))}
+    own_comments = [comment for comment in comments if comment["writer_id"] == reader_id]
+    warnings = {item["id"]: warning for item in own_comments if (warning := mention_warning(reader, item.get("content")))}
     items: list[Mapping[str, Any]] = [
         {**comment, "warning": format_html("{}{}", comment.get("warning", ""), warnings[comment["id"]])}
         if comment["id"] in warnings
         else comment
         for comment in comments
     ]
-    shown = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
-    reader_key = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
-    return _with_links_and_cards(_thread(shown, reader_key, is_closed, deleted, year=now.year, language=_language()))
+    comment_values = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
+    reader_key = _Reader(reader.id if own_comments else None, reader.is_authenticated, reader.is_staff)
+    return _with_links_and_cards(_thread(comment_values, reader_key, is_closed, deleted, year=now.year, language=_language()))
 
 
 def _with_links_and_cards(html: SafeString) -> SafeString:
@@ -147,15 +148,17 @@ def _with_links_and_cards(html: SafeString) -> SafeString:
 
 @memoized(THREADS_BYTES)
 def _thread(
-    shown: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
+    comment_values: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
 ) -> SafeString:
+    """Render the thread. `comment_values` has a tuple for each comment: its rounded age, and then its IN_THREAD fields."""
+
     def pieces() -> Iterator[str]:
-        for entry in threads.build([dict(zip(("age", *IN_THREAD), values, strict=True)) for values in shown]):
+        for entry in threads.build([dict(zip(("age", *IN_THREAD), values, strict=True)) for values in comment_values]):
             if entry.comment["id"] == deleted:
                 yield get_template("pages/_deleted.html").render()
             time = _ago(entry.comment["created_at"], entry.comment["age"], year, language)
             yield thread_entry(entry, reader, is_closed, time)
-            yield "<ol>" if entry.replies else "</details></li>"
+            yield "<ol>" if entry.replies else "</details></li>"  # `thread_entry` leaves <li><details> open.
             yield "</ol></details></li>" * len(entry.ends) + "\n"  # Closes the reply lists that end here.
         if deleted == "1":
             yield get_template("pages/_deleted.html").render()
@@ -167,28 +170,28 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
     """Render one comment for this reader, up to where its replies begin. `is_closed` means that they may not write here."""
     time, language = time or ago(entry.comment["created_at"]), _language()
     is_mine = str(reader.id) == entry.comment["writer_id"]
-    answers = people.link(entry.answers) if entry.answers else None  # The author of the parent comment.
-    is_open = not is_closed and not entry.comment.get("hidden_reason")
-    allowed = (
-        ("may_reply", is_open),
-        ("may_quote", is_open and reader.is_authenticated),
-        ("may_edit", is_open and is_mine),
+    parent_link = people.link(entry.answers) if entry.answers else None  # A link to the author of the parent comment.
+    is_writable = not is_closed and not entry.comment.get("hidden_reason")
+    permissions = (
+        ("may_reply", is_writable),
+        ("may_quote", is_writable and reader.is_authenticated),
+        ("may_edit", is_writable and is_mine),
         ("may_delete", is_mine or reader.is_staff),
         ("may_report", reader.is_authenticated and not is_mine and not reader.is_staff),
         ("may_moderate", reader.is_staff),
     )
-    arguments = ("time", time), ("replies_to", answers), ("earlier_parent_id", entry.earlier), ("reply_count", entry.replies)
-    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, arguments, language)
+    arguments = ("time", time), ("replies_to", parent_link), ("earlier_parent_id", entry.earlier), ("reply_count", entry.replies)
+    return _render("pages/_comment.html", _hashable_fields(entry.comment, COMMENT) + permissions, arguments, language)
 
 
-def _shown(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
+def _hashable_fields(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
     return tuple(zip(names, map(item.get, names), strict=True))
 
 
 @memoized(CACHE_BYTES)
-def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
-    """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
-    context = {"item": dict(shown), **dict(arguments)}
+def _render(path: str, fields: Shown, arguments: Shown, language: str) -> SafeString:
+    """Render a template with `fields` as its `item`, and with `arguments`. `language` is part of the cache key."""
+    context = {"item": dict(fields), **dict(arguments)}
     context["board"] = dict(context.get("board", ()))
     return mark_safe(get_template(path).render(context))  # noqa: S308 - a rendered template
 
@@ -220,7 +223,6 @@ def short_time(text: str, now: datetime, language: str) -> SafeString:
 
 @register.simple_tag
 def short(text: str) -> SafeString:
-    """Format a time in the short form of lists."""
     return short_time(text, _this_minute(), _language())
 
 
@@ -239,7 +241,7 @@ def _age(text: str, now: datetime) -> int:
 
 @lru_cache(CACHE_ENTRIES)
 def _ago(text: str, seconds: int, year: int, language: str) -> SafeString:
-    """`year` and `language` are the current ones, and only part of the cache key."""
+    """Format the time `text`, whose age is `seconds`. The current `year` and `language` only serve as part of the cache key."""
     time = _local(text)
     if seconds < MINUTE:
         return _time(time, _("just now"))
@@ -270,13 +272,12 @@ def _full(time: datetime) -> str:
     return f"{time:%B} {time.day}, {time:%Y, %H:%M %Z}"
 
 
-def _time(time: datetime, shown: str) -> SafeString:
-    return format_html('<time datetime="{}" title="{}">{}</time>', time.isoformat(timespec="seconds"), _full(time), shown)
+def _time(time: datetime, label: str) -> SafeString:
+    return format_html('<time datetime="{}" title="{}">{}</time>', time.isoformat(timespec="seconds"), _full(time), label)
 
 
 @register.filter
 def name(board: Board | None) -> str:
-    """Return the name of a board in the reader's language."""
     return direction.isolated(board["name_ko"] if _language() == "ko" else board["name_en"]) if board else ""
 
 
@@ -289,7 +290,6 @@ def audience(board: Board | None) -> str:
 
 @register.filter
 def private_mark(board: Board | None) -> str:
-    """Render the tag that follows the name of a private board."""
     return format_html(' <span class="tag private icon-lock">{}</span>', label) if (label := audience(board)) else ""
 
 
@@ -301,13 +301,11 @@ def option_label(board: Board) -> str:
 
 @register.filter
 def writer(item: dict[str, Any]) -> SafeString:
-    """Render the author of a post or comment as a link."""
     return people.link(item)
 
 
 @register.filter
 def number(value: int) -> str:
-    """Format a number with commas as thousands separators, in both languages."""
     return f"{value:,}"
 
 
@@ -329,13 +327,11 @@ register.filter(excerpts.with_ellipsis)
 
 @register.filter
 def shortened(text: str, limit: int) -> str:
-    """Shorten a user's Markdown to about `limit` characters."""
     return excerpts.shorten(excerpts.lines_of(text), limit)
 
 
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
-    """Render a user's Markdown as safe HTML."""
     return _with_links_and_cards(texts.render(text, top_heading=top_heading))
 
 
@@ -356,5 +352,4 @@ def mention_warning(author: Any, *parts: str | None) -> str:
 
 @register.filter
 def staff_mark(is_staff: bool) -> str:
-    """Render the badge beside the name of a member of staff."""
     return format_html(' <span class="staff">{}</span>', _("Staff")) if is_staff else ""

@@ -28,7 +28,6 @@ def avatar(who: User | dict[str, Any]) -> SafeString:
 
 @register.filter
 def logo(site: Site) -> SafeString:
-    """Render the site's logo, or else the initial of its name."""
     if site.logo_hash:
         return format_html('<img class="logo" src="{}" alt="" height="32">', cached_reverse("site:logo", site.logo_hash))
     return format_html('<span class="logo" data-initial="{}" aria-hidden="true"></span>', people.initial(site.name))
@@ -43,7 +42,6 @@ def lock(board: Board | None) -> str:
 
 @register.filter
 def label(board: Board | None) -> str:
-    """Render the name of a board in its colour, with a lock if it is private."""
     if not board:
         return ""
     return format_html('<span class="board {}"><span>{}</span>{}</span>', people.colour_of(board["id"]), name(board), lock(board))

@@ -37,7 +37,6 @@ def list_head(request: HttpRequest, title: str, feed: str, board_id: str | None 
 
 @register.simple_tag
 def post_head(request: HttpRequest, article: Article) -> SafeString:
-    """Render the tags for a post, or nothing if it is hidden."""
     if article.get("hidden_reason"):
         return mark_safe("")
     post = article["id"], article["title"], article["content"], article["created_at"]

@@ -49,57 +49,61 @@ PAGES_SEARCHED_MAX = 10
 
 @require_safe
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
-    user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
-    if own.has_deleted(article_id):
+    """Show a post with a page of its comments. `page_cache` shares a popular post's data and guest page for one second."""
+    user, own_writes = user_of(request), OwnWrites(request.session)
+    cursor = request.GET.get("after")
+    if own_writes.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    cached = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)  # Lasts one second.
-    article, comments = _read(cached, article_id, cursor, user, own)
+    page_cache = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)
+    article, comments = _read(page_cache, article_id, cursor, user, own_writes)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)  # Counts the view.
     if cursor and comments is not None and not comments["items"]:
-        # The comments of this page have been deleted.
+        # The comments of this page have been deleted, so go to the thread's last comment.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
     add_views([article], user)
-    written: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
-    is_saved, blocked = saved_and_blocked(user, article_id)
-    people.add_names(written, user)
-    for item in written:
-        item["is_blocked"] = item["writer_id"] in blocked
+    texts: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
+    is_saved, blocked_ids = saved_and_blocked(user, article_id)
+    people.add_names(texts, user)
+    for item in texts:
+        item["is_blocked"] = item["writer_id"] in blocked_ids
     audience = audiences.of_board(article["board_id"])
     if user is not None:
         user_id = str(user.id)
-        _add_warnings(audiences.Readers(request, user, audience), [item for item in written if item["writer_id"] == user_id])
+        _add_warnings(audiences.Readers(request, user, audience), [item for item in texts if item["writer_id"] == user_id])
     context = {
         "article": article,
         "audience": audience,
-        "board": (shown := board.boards.by_id(article["board_id"])),
-        "may_write": user is not None and shown is not None and board.may_write(user, shown),
+        "board": (article_board := board.boards.by_id(article["board_id"])),
+        "may_write": user is not None and article_board is not None and board.may_write(user, article_board),
         "comments": comments,
-        "participants": lambda: _participants(written),
+        "participants": lambda: _participants(texts),
         "is_saved": is_saved,
         "new": new_comments.visit(request, user, article, comments) if user is not None and comments is not None else {},
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
-        "is_late": article.get("event") is None and own.is_late(article_id),  # The visitor's own post is slow to be processed.
+        # The visitor wrote the post a while ago, but its Kafka `event` has still not reached the service for reading.
+        "is_late": article.get("event") is None and own_writes.is_late(article_id),
         # These are lazy: the template calls them only if it needs them.
         "form": CommentForm,
         "key": uuid.uuid4,
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
-    made_of = cache_key(request), article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in written)
-    return cached.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
+    # Visitors without a session share the rendered page, as long as the view count and the authors' names and avatars are equal.
+    page_key = cache_key(request), article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in texts)
+    return page_cache.page_for_guest(page_key, lambda: render(request, "pages/article.html", context))
 
 
-def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
+def _participants(texts: list[Article | Comment]) -> list[Article | Comment]:
     """Return one item for each author whose name the page shows, up to PARTICIPANTS_MAX."""
-    shown = {text["writer_id"]: text for text in written if not text.get("deleted")}.values()
-    return [text for text in shown if text.get("has_page") and not text["is_blocked"]][:PARTICIPANTS_MAX]
+    text_per_author = {text["writer_id"]: text for text in texts if not text.get("deleted")}.values()
+    return [text for text in text_per_author if text.get("has_page") and not text["is_blocked"]][:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:
-    """Add warnings to the user's published texts, because a post may have been moved, or written through the REST API."""
+    """Repeat the form's warnings on the user's own texts: a post may have been moved since, or written through the REST API."""
     for text in own_texts:
         warnings = readers.warnings(text.get("content") or "", str(text.get("title", "")))
         if warnings.sentences:
@@ -107,55 +111,56 @@ def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]
 
 
 def _read(
-    cached: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
+    page_cache: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own_writes: OwnWrites
 ) -> tuple[Article, ThreadPage | None]:
     """Fetch the post and a page of its comments, which is None while their service is down. Raises Refused or Unavailable."""
-    comments = cached.comments()
-    thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
-    version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
-    article = None if version or moderation else cached.article(user)  # The cache may lack this visitor's own change.
-    article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation)
-    if thread is not None and (comments := part_or_none(thread)) is not None:
-        cached.share(article, comments, user)
-    return own.complete(article), comments
+    comments = page_cache.comments()
+    future = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
+    # If this visitor has just edited or moderated the post, skip the cache and ask for at least the versions that they wrote.
+    version, moderation_version = own_writes.version_of(article_id), own_writes.version_of(article_id, "moderation_version")
+    article = None if version or moderation_version else page_cache.article(user)
+    article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation_version)
+    if future is not None and (comments := part_or_none(future)) is not None:
+        page_cache.share(article, comments, user)
+    return own_writes.complete(article), comments  # `complete` merges in the visitor's newer changes.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     """Write a post. The board in the URL is only preselected, and only if the user may post there."""
-    shown = board.boards.by_slug(slug)
-    if shown is None:
+    url_board = board.boards.by_slug(slug)
+    if url_board is None:
         raise Http404
-    offered = board.boards.for_people()
-    offered = offered if shown in offered else [*offered, shown]
-    choices = [(listed["slug"], option_label(listed)) for listed in offered if board.may_write(user, listed)]
-    audience_by_slug = {listed["slug"]: audiences.of_board(listed["id"]) for listed in offered}
+    offered = board.boards.for_people()  # The boards in the menu.
+    offered = offered if url_board in offered else [*offered, url_board]
+    choices = [(item["slug"], option_label(item)) for item in offered if board.may_write(user, item)]
+    audience_by_slug = {item["slug"]: audiences.of_board(item["id"]) for item in offered}
     form = ArticleForm(request.POST or None, choices, slug, audience_by_slug)
     attach(request, user, form)  # Stores the uploaded files, and appends their Markdown to the text.
     composer = Composer(request, user, form, audience_by_slug.get(request.POST.get("board", "")))
     if composer.may_publish:
-        given = form.cleaned_data
-        chosen = board.boards.by_slug(given.pop("board"))
-        assert chosen is not None, "the form knows the boards"
+        values = form.cleaned_data
+        chosen_board = board.boards.by_slug(values.pop("board"))
+        assert chosen_board is not None, "the form knows the boards"
         try:
-            article = board.article_write(user, board_id=chosen["id"], **given)
+            article = board.article_write(user, board_id=chosen_board["id"], **values)
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
             OwnWrites(request.session).wrote(article)
             note_posted(user, form)  # Marks the text's pictures as in use.
             return see_other(reverse("pages:article", args=[article["id"]]))
-    return composer.page("pages/write.html", form, board=shown)
+    return composer.page("pages/write.html", form, board=url_board)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Edit a post. After a conflicting edit, the other version is shown below the form, and submitting again replaces it."""
-    newer = None
+    newer_version = None
     if request.method != "POST":
-        article = board.article_source(article_id, user)
+        article = board.article_source(article_id, user)  # From the article service, which never lags.
         if article["writer_id"] != str(user.id):
             raise PermissionDenied
         form = EditForm(initial=dict(article))
@@ -171,13 +176,13 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         except Unavailable as error:
             form.add_refusal(error)
         except Refused as refusal:
-            newer = refusal.problem.get("current")
-            if newer is not None and post_texts(newer) == post_texts(form.cleaned_data):
+            newer_version = refusal.problem.get("current")  # A version conflict's response includes the stored post.
+            if newer_version is not None and post_texts(newer_version) == post_texts(form.cleaned_data):
                 return see_other(reverse("pages:article", args=[article_id]))  # The same form was sent twice.
-            if newer is not None:
-                form = EditForm(form.cleaned_data | {"version": newer["version"]})
+            if newer_version is not None:
+                form = EditForm(form.cleaned_data | {"version": newer_version["version"]})
             form.add_refusal(refusal)
-    return composer.page("pages/edit.html", form, article_id=article_id, newer=newer)
+    return composer.page("pages/edit.html", form, article_id=article_id, newer=newer_version)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -185,7 +190,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Delete a post after confirmation. An author's deletion keeps other members' comments, and leaves reports open."""
     article = board.article_source(article_id, user)
-    shown = board.boards.by_id(article["board_id"])
+    article_board = board.boards.by_id(article["board_id"])
     is_mine = article["writer_id"] == str(user.id)
     if not user.is_staff and not is_mine:
         raise PermissionDenied
@@ -200,7 +205,9 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         if not is_mine:
             reports.close(Kind.ARTICLE, article_id)
         return see_other(
-            f"{reverse('pages:board', args=[shown['slug']])}?{DELETED}" if shown is not None else reverse("pages:home")
+            f"{reverse('pages:board', args=[article_board['slug']])}?{DELETED}"
+            if article_board is not None
+            else reverse("pages:home")
         )
     people.add_names([article])
     back = reverse("pages:article", args=[article_id])

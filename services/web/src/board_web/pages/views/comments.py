@@ -37,7 +37,7 @@ from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
 
-# This query parameter means that no page holds both the reply and its parent, which prevents a redirect loop.
+# `show_below` adds this query parameter if no page holds both a reply and its parent, so that `show` does not redirect back.
 ALONE = "alone"
 LAST = "1"  # The value of `?deleted=` if the deleted comment was the last on its page.
 QUOTE, QUOTED_MAX = "quote", 500  # The query parameter that asks for a quotation, and its most characters.
@@ -45,7 +45,7 @@ QUOTE, QUOTED_MAX = "quote", 500  # The query parameter that asks for a quotatio
 
 @require_safe
 def show(request: HttpRequest, comment_id: int) -> HttpResponse:
-    """Redirect to the page of the thread that holds this comment."""
+    """Redirect to the thread's page with this comment. If its parent is on an earlier page, try a page that begins there."""
     place = board.comment_place(comment_id, page_size=COMMENTS, user=user_of(request))
     if place["cursor"] and ALONE not in request.GET:
         page = {comment["id"]: comment for comment in _page(request, place)}
@@ -58,7 +58,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
 @require_safe
 def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpResponse:
     """Redirect to a reply on a page that begins with its parent, unless too many comments lie between them."""
-    place = board.comment_place(parent_id, page_size=1, user=user_of(request))  # So the page begins at the parent.
+    place = board.comment_place(parent_id, page_size=1, user=user_of(request))  # Size 1 gives a cursor just before the parent.
     if any(comment["id"] == str(comment_id) for comment in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
     return see_other(reverse("pages:comment", args=[comment_id], query={ALONE: 1}))
@@ -68,13 +68,12 @@ def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpRes
 def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
     """Redirect to the previous comment, which may be the last one of an earlier page."""
     place, page = _around(request, comment_id)
-    before = list(takewhile(lambda comment: comment["id"] != str(comment_id), page))
-    return see_other(reverse("pages:comment", args=[before[-1]["id"]]) if before else _thread_address(place["article_id"]))
+    earlier = list(takewhile(lambda comment: comment["id"] != str(comment_id), page))
+    return see_other(reverse("pages:comment", args=[earlier[-1]["id"]]) if earlier else _thread_address(place["article_id"]))
 
 
 @require_safe
 def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
-    """Redirect to the last comment of a thread."""
     last_id = board.last_comment_id(article_id, user_of(request))
     return see_other(reverse("pages:comment", args=[last_id]) if last_id else _thread_address(article_id))
 
@@ -82,11 +81,11 @@ def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
 @require_safe
 def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
     """Redirect to the first comment that is new to this member; with `?after=`, the first one after that cursor."""
-    user, since, after = user_of(request), new_comments.since_of(request), request.GET.get("after")
+    user, after = user_of(request), request.GET.get("after")
+    since = new_comments.since_of(request)  # The time of the previous visit: from the URL, or else from the stored visit.
     if user is not None and since is None and (seen := seen_by(user, article_id)) is not None:
         since = seen.until
-    # If the comment service is down, the post is still shown.
-    with suppress(Unavailable):
+    with suppress(Unavailable):  # If the comment service is down, the post is still shown.
         if user is not None and since is not None:
             place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
             if place["comment_id"] is not None:
@@ -97,7 +96,7 @@ def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
 def _around(request: HttpRequest, comment_id: int) -> tuple[CommentPlace, list[Comment]]:
     """Return the position and the comments of a page that holds both this comment and the previous one.
 
-    The comment service has no cursor to a previous page. But pages of another size begin at other comments, so those are tried.
+    The service cannot page backwards. So if the comment is first on its page, retry with a page size that moves the boundaries.
     """
     for size in (COMMENTS, COMMENTS - 1, COMMENTS - 2):
         place = board.comment_place(comment_id, page_size=size, user=user_of(request))
@@ -134,13 +133,13 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     composer = Composer(request, user, form, audiences.of_post(article_id))
     if composer.may_publish:
         content, key = form.cleaned_data["content"], form.cleaned_data["key"]
-        # A text that is sent again keeps its earlier idempotency key, so that it is posted once.
+        # The session (`OwnWrites`) remembers the last comment. A repeat gets the same idempotency key, so that it is posted once.
         key = OwnWrites(request.session).comment_key([article_id, parent_id, content], key)
         _require_article(article_id, user)
         try:
             comment = board.comment_write(user, article_id=article_id, parent_id=parent_id, content=content, key=key)
         except (Refused, Unavailable) as error:
-            if isinstance(error, Refused) and is_about_the_post(error):
+            if isinstance(error, Refused) and is_about_the_post(error):  # It is deleted, hidden or locked: show an error page.
                 raise
             if isinstance(error, Refused) and "parent_id" in error.fields:
                 parent_id = None
@@ -181,7 +180,7 @@ def _quotation(comment: Comment) -> str:
     if comment["deleted"] or comment.get("hidden_reason"):
         return ""
     lines = list(excerpts.lines_of(comment["content"]))
-    text = excerpts.shorten([line for line in lines if not line.is_quoted] or lines, QUOTED_MAX).strip()
+    text = excerpts.shorten([line for line in lines if not line.is_quoted] or lines, QUOTED_MAX).strip()  # Avoids nested quotes.
     author = f"[{escaped(comment['writer'])}]({reverse('pages:comment', args=[comment['id']])})"
     return "".join(f"> {line}\n" for line in (author, *text.splitlines())) + "\n"
 
@@ -190,7 +189,7 @@ def _quotation(comment: Comment) -> str:
 @signed_in
 def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """Edit a comment. After a conflicting edit, the other version is shown below the form."""
-    newer = None
+    newer_version = None
     if request.method != "POST":
         comment = board.comment(comment_id, user)
         if comment["deleted"]:
@@ -205,7 +204,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     if composer.may_publish:
         try:
             board.comment_edit(user, comment_id, **form.cleaned_data)
-            OwnWrites(request.session).comment_edited()
+            OwnWrites(request.session).comment_edited()  # Forgets the last comment's idempotency key.
             note_posted(user, form)
             return see_other(reverse("pages:comment", args=[comment_id]))
         except Unavailable as error:
@@ -213,11 +212,11 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         except Refused as refusal:
             if is_about_the_post(refusal):
                 raise
-            newer = refusal.problem.get("current")
-            if newer is not None:
-                form = CommentEditForm(form.cleaned_data | {"version": newer["version"]})
+            newer_version = refusal.problem.get("current")  # A version conflict's response includes the stored comment.
+            if newer_version is not None:
+                form = CommentEditForm(form.cleaned_data | {"version": newer_version["version"]})
             form.add_refusal(refusal)
-    return composer.page("pages/edit_comment.html", form, comment_id=comment_id, newer=newer)
+    return composer.page("pages/edit_comment.html", form, comment_id=comment_id, newer=newer_version)
 
 
 def _audience_of_comment(comment_id: int, user: User) -> str | None:
@@ -241,13 +240,13 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
         place, page = _around(request, comment_id)
-        following = list(dropwhile(lambda other: other["id"] != str(comment_id), page))[1:]
+        later_comments = list(dropwhile(lambda other: other["id"] != str(comment_id), page))[1:]
         board.comment_delete(user, comment_id, form.cleaned_data["reason"])
         if not is_mine:
             reports.close(Kind.COMMENT, comment_id)
-        if following and following[0]["parent_id"] == str(comment_id):
+        if later_comments and later_comments[0]["parent_id"] == str(comment_id):
             # A comment with replies stays in the thread as a placeholder, so no notice is needed.
             return see_other(_address(place, f"c{comment_id}"))
-        return see_other(_address(place, "deleted", deleted=following[0]["id"] if following else LAST))
+        return see_other(_address(place, "deleted", deleted=later_comments[0]["id"] if later_comments else LAST))
     back = reverse("pages:comment", args=[comment_id])
     return form_page(request, "pages/delete.html", form, comment=comment, back=back, is_mine=is_mine)
