@@ -1,7 +1,8 @@
 """Simulated faults in which something impersonates a broker: its own delayed requests, or a second process on a copy of its disk.
 
-Two cases are never injected at random, because replication does not survive them in Apache Kafka either: a second process that
-reaches the quorum, which takes it for the real voter; and a replayed registration from before a restart, seen as an unclean stop.
+Two cases are never injected at random, because replication does not survive them in Apache Kafka either:
+- a second process that reaches the quorum, because the quorum would mistake it for the real voter
+- a replayed broker registration from before a restart, because the controller would conclude that the broker has crashed
 """
 
 import asyncio
@@ -25,8 +26,9 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 from tinykraft_wire.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 
-from simulation.audit import Audit
+from simulation.audit import Audit  # reads the disks; has the committed metadata (`view`) and records (`committed`)
 from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.metadata_view import NOBODY  # the leader id of a partition without a leader
 from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
@@ -34,18 +36,19 @@ FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
 PORTS = (PORT, PORT + 1)  # the broker's listener and the controller's
 # These requests are never replayed. An Envelope contains a client's request, and clients retry their own.
 NOT_REPEATED = frozenset({ApiKey.API_VERSIONS, ApiKey.ENVELOPE, ApiKey.BROKER_REGISTRATION})
-CONNECTIONS_RETAINED = 100
-REPEATED_MAX = 8
+CONNECTIONS_RETAINED = 100  # the number of connections whose requests are kept for a replay
+REPEATED_MAX = 8  # the most requests that one fault replays
 WAIT_MS = 3000  # how long a forged fetch may wait at the leader
 TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15  # the first Fetch versions with these fields
 COPY = "/copy"  # the log directory of a second process
+_API_KEY, _API_VERSION = slice(4, 6), slice(6, 8)  # where a request frame has these fields
 
 
 def _has_old_marker(parts: Sequence[Buffer]) -> bool:
-    """Return whether a request has a transaction marker from before version 2, whose replay ends the next one (KIP-1228)."""
-    if int.from_bytes(parts[0][4:6]) != ApiKey.WRITE_TXN_MARKERS:  # a frame has its API key at bytes 4-5, the version at 6-7
+    """Whether a request has a marker of transaction version 0 or 1. Its replay would end the next transaction (KIP-1228)."""
+    if int.from_bytes(parts[0][_API_KEY]) != ApiKey.WRITE_TXN_MARKERS:  # `parts` are the request's header, and then its body
         return False
-    request = codec.decode(WriteTxnMarkersRequest, int.from_bytes(parts[0][6:8]), b"".join(parts[1:]))
+    request = codec.decode(WriteTxnMarkersRequest, int.from_bytes(parts[0][_API_VERSION]), b"".join(parts[1:]))
     return any(marker.transaction_version < 2 for marker in request.markers)
 
 
@@ -74,9 +77,8 @@ class Impostors:
         self._rng = rng
         # The first and the last request of the latest connections between brokers, by their two ends.
         self._sent: dict[tuple[Address, Address], tuple[bytes, bytes]] = {}
-        # The function that stops each impostor, by host name; and the impostors that must never contact the cluster.
-        self._stoppers: dict[str, Callable[[], None]] = {}
-        self._must_stay_silent: set[str] = set()
+        self._stoppers: dict[str, Callable[[], None]] = {}  # the function that stops each impostor, by host name
+        self._must_stay_silent: set[str] = set()  # the hosts of second processes that must never contact the cluster
         self._count = 0
         simulation.wires.tap = self._record_request  # called for every write on the simulated network
 
@@ -105,35 +107,39 @@ class Impostors:
             self._stoppers.pop(name)()
 
     def _record_request(self, transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
-        source, (target, port) = transport.local[0], transport.remote
+        """Keep a request between two brokers for a replay. Fail the run if a second process sends one that it must not."""
+        source, _ = transport.local
+        target, port = transport.remote
         if port not in PORTS or target not in self._simulation.hosts:
             return
         if source in self._must_stay_silent:
             raise broken(f"{source}, a copy of a broker, sends requests to {target}")
-        if source in self._simulation.hosts and int.from_bytes(parts[0][4:6]) not in NOT_REPEATED and not _has_old_marker(parts):
+        is_from_broker = source in self._simulation.hosts
+        if is_from_broker and int.from_bytes(parts[0][_API_KEY]) not in NOT_REPEATED and not _has_old_marker(parts):
             ends, data = (transport.local, transport.remote), b"".join(parts)
-            first, _ = self._sent.pop(ends, (data, data))
-            self._sent[ends] = first, data
+            first_request, _ = self._sent.pop(ends, (data, data))  # reinserted, so that the least recently used comes first
+            self._sent[ends] = first_request, data
             if len(self._sent) > CONNECTIONS_RETAINED:
                 del self._sent[next(iter(self._sent))]
 
     def repeat_requests(self, host: Host) -> None:
         """Replay requests that other brokers have sent to this one, each on a new connection that closes later."""
-        sent = [(remote, data) for (_, remote), both in self._sent.items() if remote[0] == host.name for data in both]
-        for remote, data in self._rng.sample(sent, min(len(sent), REPEATED_MAX)):
+        requests = [(remote, data) for (_, remote), pair in self._sent.items() if remote[0] == host.name for data in pair]
+        for remote, data in self._rng.sample(requests, min(len(requests), REPEATED_MAX)):
             network = self._machine("late", self._rng.randint(20, WAIT_MS))
             network.connect(*remote, lambda data=data: _Repeater(data), lambda error: None)  # type: ignore[misc]
 
     def _fetch_at_random(self, host: Host) -> None:
-        """Send fetches in the name of an in-sync follower. The follower has these offsets, as a leader may trust them."""
+        """Forge fetches of this host as an in-sync follower. Leaders trust fetch offsets, so only offsets in its log are used."""
         self._audit.scan()
         node_id = host.config.node_id
         for key, partition in self._audit.view.partitions.items():
             log, committed = self._audit.disks[node_id].logs.get(key), self._audit.committed.get(key)
-            if log is not None and committed and node_id in partition.isr and partition.leader not in (node_id, -1):
+            if log is not None and committed and node_id in partition.isr and partition.leader not in (node_id, NOBODY):
                 end = min(log.end, max(committed) + 1)
                 offset = self._rng.choice((end, self._rng.randint(0, end)))
-                self.fetch_as(host, key, offset, self._rng.choice((4, 12, 17)), lasts_ms=self._rng.randint(20, 2 * WAIT_MS))
+                version = self._rng.choice((4, 12, 17))  # two with topic names, one with ids and broker epochs
+                self.fetch_as(host, key, offset, version, lasts_ms=self._rng.randint(20, 2 * WAIT_MS))
 
     def fetch_as(self, follower: Host, key: Key, offset: int, version: int, *, lasts_ms: int = 2 * WAIT_MS) -> None:
         """Send a partition's leader one Fetch with the id of a follower, on a connection that closes after `lasts_ms`."""
@@ -162,9 +168,9 @@ class Impostors:
                 target = COPY + path.removeprefix(DATA)
                 storage.make_directory(posixpath.dirname(target))
                 storage.write_atomically(target, content)
-        own = {"listeners": f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}", "log.dirs": COPY}
+        overrides = {"listeners": f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}", "log.dirs": COPY}
         if alone:
-            own["controller.quorum.voters"] = f"{host.config.node_id}@{name}:{PORT + 1}"
+            overrides["controller.quorum.voters"] = f"{host.config.node_id}@{name}:{PORT + 1}"
         if not disguised:
             self._must_stay_silent.add(name)
 
@@ -179,7 +185,7 @@ class Impostors:
         self._stoppers[name] = die
         world = World(clock, Randomness(f"{self._simulation.seed} {name}"), storage, network)
         try:
-            broker = Broker(BrokerConfig(host.settings | own), world, give_up, CLUSTER_ID)
+            broker = Broker(BrokerConfig(host.settings | overrides), world, give_up, CLUSTER_ID)
             broker.start(lambda: self._simulation.note(name, "is ready"))
         except START_ERRORS as error:
             give_up(str(error))

@@ -39,8 +39,7 @@ class PartitionView:
     replicas: tuple[int, ...]
     isr: tuple[int, ...]
     elr: tuple[int, ...] = ()
-    # When this leader epoch began, by the clock of the simulation.
-    since_ms: int = 0
+    since_ms: int = 0  # when this leader epoch began, by the clock of the simulation
     # The replicas that a reassignment in progress adds and removes.
     adding: tuple[int, ...] = ()
     removing: tuple[int, ...] = ()
@@ -57,8 +56,7 @@ class BrokerView:
     epoch: int
     fenced: bool = True
     leaving: bool = False  # in a controlled shutdown
-    # The epoch of the quorum in which it was fenced last.
-    fenced_in: int = 0
+    fenced_in: int = 0  # the epoch of the quorum in which it was fenced last
     times_fenced: int = 0
     cordoned: bool = False  # closed to new replicas
 
@@ -71,12 +69,9 @@ class MetadataView:
     partitions: dict[Key, PartitionView] = field(default_factory=dict)
     brokers: dict[int, BrokerView] = field(default_factory=dict)
     occurred: Counter[str] = field(default_factory=Counter)  # counts notable events for the run's statistics
-    # Partitions whose ISR has gained a member since the last check.
-    joined: set[Key] = field(default_factory=set)
-    # Brokers fenced since the last check.
-    fenced: list[int] = field(default_factory=list)
-    # The latest epoch of the quorum that is known to have a leader, committed or not.
-    quorum_epoch: int = 0
+    joined: set[Key] = field(default_factory=set)  # partitions whose ISR has gained a member since the last check
+    fenced: list[int] = field(default_factory=list)  # brokers fenced since the last check
+    quorum_epoch: int = 0  # the latest epoch of the quorum that is known to have a leader, committed or not
     _changing_brokers: set[int] = field(default_factory=set)  # brokers whose registration the current batch changes
     # Called with a partition's state before and after each of its records; a new one has no state before.
     on_partition: Callable[[Key, PartitionView | None, PartitionView], None] = lambda key, before, after: None
@@ -84,8 +79,9 @@ class MetadataView:
     settings: dict[tuple[int, str, str], str] = field(default_factory=dict)
 
     def apply(self, values: Sequence[bytes], now_ms: int) -> None:
-        """Apply one batch. Changed brokers are collected first, as a broker leaves the ISRs before the record that fences it."""
+        """Apply the record values of one batch."""
         records = [decode_record(value) for value in values]
+        # A batch removes a broker from the ISRs before it fences the broker, so `_change` has to know these brokers in advance.
         self._changing_brokers = {
             record.broker_id
             for record in records
@@ -103,10 +99,10 @@ class MetadataView:
         elif isinstance(record, PartitionRecord):
             key = (record.topic_id, record.partition_id)
             topic = self.topics[record.topic_id]
-            made = PartitionView(topic, record.leader, record.leader_epoch, tuple(record.replicas), tuple(record.isr))
-            made.since_ms = now_ms
-            self.partitions[key] = made
-            self.on_partition(key, None, made)
+            partition = PartitionView(topic, record.leader, record.leader_epoch, tuple(record.replicas), tuple(record.isr))
+            partition.since_ms = now_ms
+            self.partitions[key] = partition
+            self.on_partition(key, None, partition)
         elif isinstance(record, TopicRecord):
             self.topics[record.topic_id] = record.name
         elif isinstance(record, RemoveTopicRecord):
@@ -129,22 +125,23 @@ class MetadataView:
             self.settings[setting] = value
 
     def _change_broker(self, record: BrokerRegistrationChangeRecord) -> None:
-        known = self.brokers[record.broker_id]
-        if record.fenced == FENCED and not known.fenced:
+        broker = self.brokers[record.broker_id]
+        if record.fenced == FENCED and not broker.fenced:
             self.occurred["broker fenced"] += 1
             self.fenced.append(record.broker_id)
-            known.times_fenced += 1
-        known.fenced = {FENCED: True, UNFENCED: False}.get(record.fenced, known.fenced)
-        known.leaving = known.leaving or record.in_controlled_shutdown == 1
+            broker.times_fenced += 1
+        broker.fenced = {FENCED: True, UNFENCED: False}.get(record.fenced, broker.fenced)
+        broker.leaving = broker.leaving or record.in_controlled_shutdown == 1
         if record.cordoned_log_dirs is not None:
-            known.cordoned = bool(record.cordoned_log_dirs)
+            broker.cordoned = bool(record.cordoned_log_dirs)
 
     def _change(self, record: PartitionChangeRecord, now_ms: int) -> None:
+        """Count the election or ISR change in a record, and then apply the record. Its fields are None where nothing changes."""
         partition = self.partitions[record.topic_id, record.partition_id]
         isr = partition.isr if record.isr is None else tuple(record.isr)
         if record.leader not in (NO_LEADER_CHANGE, partition.leader) and record.leader != NOBODY:
             self._elected(partition, record.leader)
-        elif record.leader == NO_LEADER_CHANGE and partition.leader in isr:
+        elif record.leader == NO_LEADER_CHANGE and partition.leader in isr:  # the leader stays
             lost = set(partition.isr) - set(isr) - self._changing_brokers
             # Count only a leader's removal of a lagging follower, not the controller's removal of a fenced or stopping broker.
             if any(
@@ -173,7 +170,7 @@ class MetadataView:
     def _elected(self, partition: PartitionView, leader: int) -> None:  # counts an election by its type
         self.occurred["election"] += 1
         if leader in partition.isr:
-            pass
+            pass  # an ordinary election has no count of its own
         elif leader in partition.elr:
             self.occurred["election from the ELR"] += 1
         else:

@@ -15,8 +15,7 @@ from simulation.world import PORT, Host, Simulation
 
 FAULTS = ("clients-leak", "client-stops-reading", "backlog-full", "names-slow", "names-fail")
 PORTS = (PORT, PORT + 1)  # the broker's listener and the controller's
-# An application opens connections at this interval, and never closes one.
-LEAK_EVERY_MS = 2
+LEAK_EVERY_MS = 2  # an application opens connections at this interval, and never closes one
 CUT_EVERY_MS = 1000
 # A peer that loses a connection reconnects twice to probe the node (ADR 0010). Three cuts within this time could end both probes
 # and make a live node count as unreachable, so `_cut` allows only two.
@@ -41,10 +40,8 @@ class NetworkFaults:
         self._simulation = simulation
         self._rng = rng
         self._leaks = 0
-        # When connections were cut the last two times.
-        self._cuts_ms = (-PROBES_MS, -PROBES_MS)
-        # Clients that were made to stop reading at some time.
-        self._stopped: set[str] = set()
+        self._cuts_ms = (-PROBES_MS, -PROBES_MS)  # when connections were cut the last two times
+        self._stopped: set[str] = set()  # clients that were made to stop reading at some time
         self._over = False
 
     def strikes(self) -> dict[str, Callable[[Host], None]]:

@@ -2,8 +2,9 @@
 
 It uses only the responses that clients received, and the disk's contents when a broker has started (`disk_view`). Clients and
 hosts call its methods, which raise InvariantBroken unless these invariants hold:
-- an acknowledged or consumed record keeps its offset and content through any crash of the process. It survives a power cut (a
-  machine "dies") if it was fsynced, below the recovery point on disk, or written before a clean stop. Only a log's end is lost
+- an acknowledged or consumed record keeps its offset and content through any crash of the process
+- a power cut (the machine "dies") loses only the end of a log, and no record that was fsynced, was below the recovery point on
+  disk, or was written before a clean stop
 - an idempotent producer's record has one offset
 - each producer's records are in the order in which they were sent (of repeated ones, the first counts)
 - the high watermark that consumers see never decreases, and no consumer reads a record at or above it
@@ -44,26 +45,23 @@ class Partition:
     known: dict[int, bytes] = field(default_factory=dict)  # the values that were acknowledged or consumed, by offset
     acknowledged: set[int] = field(default_factory=set)
     high_watermark: int = 0
-    # Records below this offset survive any crash.
-    durable_end: int = 0
-    # Acknowledged or consumed records that were lost when a machine died.
-    lost: set[bytes] = field(default_factory=set)
-    # The number of acknowledged records that retention has deleted, and that are no longer known.
-    expired: int = 0
+    durable_end: int = 0  # records below this offset survive any crash
+    lost: set[bytes] = field(default_factory=set)  # acknowledged or consumed records that were lost when a machine died
+    expired: int = 0  # the number of acknowledged records that retention has deleted, and that are no longer known
     # Offsets that were lost and then assigned again: a reader that was beyond them does not see the new records.
     reused: set[int] = field(default_factory=set)
 
     def claim(self, where: str, offset: int, value: bytes) -> None:
-        known = self.known.setdefault(offset, value)
-        if known != value:
-            raise broken(f"{where}: offset {offset} was {known!r}, and now is {value!r}")
+        known_value = self.known.setdefault(offset, value)
+        if known_value != value:
+            raise broken(f"{where}: offset {offset} was {known_value!r}, and now is {value!r}")
 
 
 @dataclass
 class Commits:
-    """The commits of one group and partition: the offsets that were sent, by number, and the last acknowledged number."""
+    """The offset commits of one group and partition, numbered in the order in which they were sent."""
 
-    sent: dict[int, int] = field(default_factory=dict)
+    sent: dict[int, int] = field(default_factory=dict)  # the offset of each commit, by its number
     count: int = 0
     settled: int = -1  # the number of the last acknowledged commit, or -1
     # How many were sent before the machine last died. Their responses may still be in flight, and guarantee nothing.
@@ -73,9 +71,9 @@ class Commits:
 
     def allowed(self, settled: int) -> set[int]:
         """The possible offsets of a group when the commit with this number is the last acknowledged one."""
-        late = {self.sent[number] for number in self.doubted}
-        later = {offset for number, offset in self.sent.items() if number >= settled}
-        return later | late | ({NO_OFFSET} if settled < 0 else set())
+        unanswered_offsets = {self.sent[number] for number in self.doubted}
+        newer_offsets = {offset for number, offset in self.sent.items() if number >= settled}
+        return newer_offsets | unanswered_offsets | ({NO_OFFSET} if settled < 0 else set())
 
     def forget_old(self) -> None:
         """Keep the last COMMITS_RETAINED, and those that may still apply."""
@@ -85,8 +83,6 @@ class Commits:
 
 @dataclass
 class Topic:
-    """One topic that was created."""
-
     name: str
     partitions: int
     settings: dict[str, str] = field(default_factory=dict)
@@ -94,26 +90,24 @@ class Topic:
 
 @dataclass
 class Oracle:
-    """The oracle for a single broker; `ClusterOracle` extends it. `note` writes a line into the trace."""
+    """The oracle for a single broker; `ClusterOracle` overrides its stubs, and uses the arguments that it ignores."""
 
-    note: Callable[[str, str], None]
+    note: Callable[[str, str], None]  # writes who did what into the event log
     partitions: dict[Key, Partition] = field(default_factory=dict)
     topics: dict[UUID, Topic] = field(default_factory=dict)
-    # Topics whose deletion was acknowledged, and those whose deletion was requested.
-    deleted: set[UUID] = field(default_factory=set)
-    doomed: set[UUID] = field(default_factory=set)
+    deleted: set[UUID] = field(default_factory=set)  # topics whose deletion was acknowledged
+    doomed: set[UUID] = field(default_factory=set)  # topics whose deletion was requested
     # The offset below which records may have been deleted, by topic name and index.
     deletable: dict[tuple[str, int], int] = field(default_factory=dict)
-    commits: dict[tuple[str, str, int], Commits] = field(default_factory=dict)
+    commits: dict[tuple[str, str, int], Commits] = field(default_factory=dict)  # by group, topic name and index
     processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)  # the offsets read, by group and partition
     idempotent: set[str] = field(default_factory=set)  # the names of the idempotent producers
     # Whether a broker may respond with outdated metadata, as in a cluster, where it learns of changes from the controller.
     responses_lag: bool = False
     # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
     new_leaders_catch_up: bool = False
-    high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)
-    # Whether a machine died, and its broker has not been ready since.
-    machine_died: bool = False
+    high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)  # by topic id, index, leader epoch
+    machine_died: bool = False  # whether a machine died, and its broker has not been ready since
     machine_deaths: int = 0
 
     def partition(self, topic_id: UUID, index: int) -> Partition:
@@ -164,14 +158,14 @@ class Oracle:
             raise broken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
         partition.high_watermark = max(partition.high_watermark, high_watermark)
         if epoch != NO_EPOCH:
-            known = (topic_id, index, epoch)
-            self.high_watermarks_by_epoch[known] = max(self.high_watermarks_by_epoch.get(known, 0), high_watermark)
-        done = self.processed.setdefault(group, {}).setdefault((topic_id, index), set())
+            epoch_key = (topic_id, index, epoch)
+            self.high_watermarks_by_epoch[epoch_key] = max(self.high_watermarks_by_epoch.get(epoch_key, 0), high_watermark)
+        read_offsets = self.processed.setdefault(group, {}).setdefault((topic_id, index), set())
         for record in records:
             if record.offset >= high_watermark:
                 raise broken(f"{where}: offset {record.offset} was fetched, but the high watermark is {high_watermark}")
             self.claim((topic_id, index), record.offset, record.value or b"")
-            done.add(record.offset)
+            read_offsets.add(record.offset)
 
     def place_of(self, topic_id: UUID, index: int, value: bytes) -> int | None:
         """Return a record's offset in the leader's log, acknowledged or not. Only `ClusterOracle` reads logs and can tell."""
@@ -193,8 +187,6 @@ class Oracle:
         """Record a request to delete records below an offset. It may affect a later topic of the same name."""
         self.deletable[topic, index] = max(self.deletable.get((topic, index), 0), offset)
 
-    # Offsets of groups.
-
     def asks(self, host: str, group: str) -> int | None:
         """A hook for `ClusterOracle`: a client requests a group's offsets. Pass the result to `committed` as `asked`."""
         return None
@@ -202,7 +194,8 @@ class Oracle:
     def commit_sent(self, group: str, topic: str, index: int, offset: int) -> int:
         """Record a commit; returns its number."""
         commits = self.commits.setdefault((group, topic, index), Commits())
-        number, commits.count = commits.count, commits.count + 1
+        number = commits.count
+        commits.count += 1
         commits.sent[number] = offset
         return number
 
@@ -211,7 +204,8 @@ class Oracle:
         if number >= commits.sent_before_death:
             commits.settled = max(commits.settled, number)
         commits.doubted.pop(number, None)
-        commits.doubted = {doubt: within for doubt, within in commits.doubted.items() if within >= generation}
+        # A coordinator in this generation refuses commits of earlier ones, so those can no longer take effect.
+        commits.doubted = {other: sent_in for other, sent_in in commits.doubted.items() if sent_in >= generation}
 
     def commit_doubted(self, group: str, topic: str, index: int, number: int, generation: int) -> None:
         """Record a commit with an unknown outcome, which may still take effect until its generation ends."""
@@ -241,19 +235,21 @@ class Oracle:
         """Record that a broker named a partition's leader in an epoch. With a single broker there is nothing to compare."""
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
-        """Check the topics `found` in a Metadata response against those `made` and `deleted` before the request was sent."""
+        """Check a Metadata response, which has `found` each topic's name and partition count.
+
+        `made` has the partition counts of the topics that were created before the request, and `deleted` the deleted topics.
+        """
         for topic_id, count in made.items():
             if topic_id in self.doomed:
                 continue
             name = self.topics[topic_id].name
             if topic_id not in found:
                 raise broken(f"topic {name} ({topic_id}) was made, and is gone")
-            if found[topic_id][1] < count:
-                raise broken(f"topic {name} has {found[topic_id][1]} partitions, {count} were made")
+            _, listed_count = found[topic_id]
+            if listed_count < count:
+                raise broken(f"topic {name} has {listed_count} partitions, {count} were made")
         for topic_id in deleted & found.keys():
             raise broken(f"topic {found[topic_id][0]} ({topic_id}) was deleted, and is back")
-
-    # The disk.
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
         """Before a power cut, record which data must survive it."""
@@ -261,22 +257,25 @@ class Oracle:
             return
         self.machine_died = True
         self.machine_deaths += 1
-        files = host.storage.files(surviving=True)
-        durable = read_partitions(files, DATA)
-        points = checkpoint(files, RECOVERY_POINTS)
+        files = host.storage.files(surviving=True)  # only what any power cut leaves
+        durable_logs = read_partitions(files, DATA)
+        recovery_points = checkpoint(files, RECOVERY_POINTS)
         names = [topic.name for topic in self.topics.values()]
         for key, partition in self.partitions.items():
-            found = durable.get(key)
-            topic = self.topics.get(key[0])
+            contents = durable_logs.get(key)
+            topic_id, index = key
+            topic = self.topics.get(topic_id)
             # The checkpoint file lists topics by name, so its recovery point is ignored if several topics have had that name.
-            claimed = points.get((topic.name, key[1]), 0) if topic is not None and names.count(topic.name) == 1 else 0
-            partition.durable_end = max(found.end if found is not None else 0, claimed, partition.durable_end)
+            recovery_point = 0
+            if topic is not None and names.count(topic.name) == 1:
+                recovery_point = recovery_points.get((topic.name, index), 0)
+            partition.durable_end = max(contents.end if contents is not None else 0, recovery_point, partition.durable_end)
             partition.high_watermark = min(partition.high_watermark, partition.durable_end)
         # From now on, only the commit that is durable on the disk counts as acknowledged.
-        offsets = committed_offsets(durable)
+        offsets = committed_offsets(durable_logs)
         for name, commits in self.commits.items():
-            stored = offsets.get(name, NO_OFFSET)
-            commits.settled = next((number for number, offset in commits.sent.items() if offset == stored), -1)
+            durable_offset = offsets.get(name, NO_OFFSET)
+            commits.settled = next((number for number, offset in commits.sent.items() if offset == durable_offset), -1)
             commits.sent_before_death = commits.count
 
     def stopped(self, host: Host) -> None:
@@ -288,11 +287,12 @@ class Oracle:
 
     def started(self, host: Host) -> None:
         """Check that the disk of a broker that has just started has everything that it must have kept."""
-        found = read_partitions(host.storage.files(), DATA)
+        logs = read_partitions(host.storage.files(), DATA)
         for key, partition in self.partitions.items():
-            if key[0] in self.doomed:
+            topic_id, _ = key
+            if topic_id in self.doomed:
                 continue
-            contents = found.get(key, Contents("", 0, 0, {}))
+            contents = logs.get(key, Contents("", 0, 0, {}))  # a missing log counts as empty
             self._check_kept(self.where(*key), partition, contents)
             self.check_places(self.where(*key), {offset: record.value or b"" for offset, record in contents.records.items()})
         self.machine_died = False
@@ -304,19 +304,20 @@ class Oracle:
             raise broken(f"{where}: it ends at {end}, everything below {partition.durable_end} was durable")
         if end < partition.high_watermark and not self.machine_died:
             raise broken(f"{where}: it ends at {end}, the high watermark was {partition.high_watermark}")
-        gone = {offset for offset in partition.known if offset >= end}
-        if gone and not self.machine_died:
-            raise broken(f"{where}: it ends at {end}, but {partition.known[min(gone)]!r} stood at {min(gone)}")
-        partition.reused |= set(range(end, max(gone, default=-1) + 1))
-        for offset in sorted(gone):
+        lost_offsets = {offset for offset in partition.known if offset >= end}
+        if lost_offsets and not self.machine_died:
+            raise broken(f"{where}: it ends at {end}, but {partition.known[min(lost_offsets)]!r} stood at {min(lost_offsets)}")
+        # The power cut was allowed to lose these records, so forget that they were acknowledged or read.
+        partition.reused |= set(range(end, max(lost_offsets, default=-1) + 1))
+        for offset in sorted(lost_offsets):
             partition.lost.add(partition.known.pop(offset))
             partition.acknowledged.discard(offset)
-        for done in self.processed.values():
-            for key in done:
+        for offsets_by_partition in self.processed.values():
+            for key in offsets_by_partition:
                 if self.partitions.get(key) is partition:
-                    done[key] -= gone
+                    offsets_by_partition[key] -= lost_offsets
         for offset, value in partition.known.items():
-            if offset < contents.start:
+            if offset < contents.start:  # deleted by retention or on request
                 continue
             record = contents.records.get(offset)
             if record is None or record.value != value:
@@ -325,28 +326,28 @@ class Oracle:
 
     def check_places(self, where: str, records: Mapping[int, bytes]) -> None:
         """Check that no record of an idempotent producer occurs twice, and that every producer's records are in order."""
-        places: dict[bytes, int] = {}
-        latest: dict[str, int] = {}
+        first_offsets: dict[bytes, int] = {}
+        last_numbers: dict[str, int] = {}
         for offset, value in sorted(records.items()):
             # The simulated producers write values of the form `producer/number|filler`.
             producer, _, number = value[:32].decode(errors="replace").partition("|")[0].rpartition("/")
-            if not producer:
+            if not producer:  # another kind of value
                 continue
-            if value in places:
+            if value in first_offsets:
                 if producer in self.idempotent:
-                    raise broken(f"{where}: {value[:32]!r} stands at {places[value]} and again at {offset}")
-                continue
-            places[value] = offset
-            if int(number) < latest.get(producer, -1):
-                raise broken(f"{where}: {value[:32]!r} stands behind number {latest[producer]} of the same producer")
-            latest[producer] = int(number)
+                    raise broken(f"{where}: {value[:32]!r} stands at {first_offsets[value]} and again at {offset}")
+                continue  # the retry of a producer that is not idempotent may write a duplicate
+            first_offsets[value] = offset
+            if int(number) < last_numbers.get(producer, -1):
+                raise broken(f"{where}: {value[:32]!r} stands behind number {last_numbers[producer]} of the same producer")
+            last_numbers[producer] = int(number)
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
         """Acknowledged records that a group has not received."""
-        found = []
+        descriptions = []
         for (topic_id, index), partition in self.partitions.items():
             if topic_id in topics:
-                done = self.processed.get(group, {}).get((topic_id, index), set())
-                missed = partition.acknowledged - partition.reused - done
-                found += [f"{self.where(topic_id, index)}@{offset}" for offset in sorted(missed)]
-        return found
+                read_offsets = self.processed.get(group, {}).get((topic_id, index), set())
+                missed = partition.acknowledged - partition.reused - read_offsets
+                descriptions += [f"{self.where(topic_id, index)}@{offset}" for offset in sorted(missed)]
+        return descriptions

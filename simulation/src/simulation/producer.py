@@ -48,9 +48,8 @@ class Batch:
 
     def __init__(self, sequence: int, records: list[tuple[bytes, bytes]]) -> None:
         self.sequence = sequence
-        self.records = records
-        # The offset at which the log already had the records when they were sent again, or None.
-        self.stood_at: int | None = None
+        self.records = records  # keys and values
+        self.stood_at: int | None = None  # the offset at which the log already had the records when they were sent again
 
     @property
     def values(self) -> list[bytes]:
@@ -67,8 +66,8 @@ class Lane:
         self.identity = NO_PRODUCER
         self.next_sequence = 0
         self.waiting = 0  # the number of unacknowledged batches
-        self._number = 0
-        self._key = 0
+        self._record_number = 0
+        self._key_number = 0
         if producer.idempotent:
             producer.oracle.idempotent.add(self.name)
 
@@ -77,8 +76,9 @@ class Lane:
         if producer.idempotent:
             yield from self._get_producer_id()
         while not (producer.stopping or producer.is_abandoned()):
-            # A leader without state of a producer accepts any first sequence number, so the first batch is sent alone.
-            depth = producer.depth if self.next_sequence or producer.is_alone else 1  # alone: there is a single broker
+            # A leader accepts any sequence number from an unknown producer, so it could append the second batch after refusing
+            # the first. In a cluster (not `is_alone`), the first batch is therefore sent on its own.
+            depth = producer.depth if self.next_sequence > 0 or producer.is_alone else 1
             window = [self._batch() for _ in range(producer.rng.randint(1, depth))]
             self.waiting = len(window)
             while window:
@@ -100,42 +100,43 @@ class Lane:
         self.next_sequence = 0
 
     def _batch(self) -> Batch:
-        rng, pace, records = self.producer.rng, self.producer.pace, []
+        rng, pace = self.producer.rng, self.producer.pace
+        records = []
         for _ in range(rng.randint(1, pace.records_max)):
-            self._number += 1
+            self._record_number += 1
             # Find the next key that hashes to this lane's partition.
             while partition_for_key(key := f"{self.name}/{self._key}".encode(), self.producer.partitions) != self.index:
-                self._key += 1
+                self._key_number += 1
             filler = "x" * (rng.randint(0, pace.filler_max) if rng.randrange(pace.long_every) else pace.filler_long)
             records.append((key, f"{self.name}/{self._number:06}|{filler}".encode()))
-            self._key += 1
+            self._key_number += 1
         batch = Batch(self.next_sequence, records)
         self.next_sequence += len(records)
         return batch
 
     def _send(self, window: list[Batch]) -> Script:
-        """Send batches one after the other; returns those that must be sent again."""
+        """Send all batches without waiting in between. Returns the first that failed and all later ones, to be sent again."""
         producer = self.producer
         leader = yield from producer.leader_of(producer.topic_id, self.index)
         if leader is None:
             return window
         steps = [producer.asked(self._request(batch), version_max=producer.version_max, host=leader.host) for batch in window]
-        outcomes = yield all_of(steps)
+        outcomes = yield all_of(steps)  # the response to each request, or its failure
         for position, (batch, outcome) in enumerate(zip(window, outcomes, strict=True)):
             code = self._check_response(batch, outcome)
             if code is ErrorCode.NONE:
                 continue
-            if code in LOST_STATE and position == 0:
+            if code in LOST_STATE and position == 0:  # all earlier batches were acknowledged, so the broker has lost them
                 if not producer.oracle.machine_deaths:  # only a power cut may make a broker forget batches
                     raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
                 yield from self._restart_sequences(window)
-            self._find_again(window[position:])
+            self._locate_in_log(window[position:])
             return window[position:]
         return []
 
-    def _find_again(self, window: Sequence[Batch]) -> None:
-        """Find unacknowledged batches that are already in the log: they must not be appended twice."""
+    def _locate_in_log(self, window: Sequence[Batch]) -> None:
+        """Note where the log already has unacknowledged batches, to count the retries that the broker then deduplicates."""
         for batch in window:
             batch.stood_at = self.producer.oracle.place_of(self.producer.topic_id, self.index, batch.values[0])
 
@@ -153,7 +154,7 @@ class Lane:
         for key, value in batch.records:
             builder.append(self.producer.wall_ms, key, value)
         data = PartitionProduceData(index=self.index, records=builder.build())
-        by_id = (self.producer.version_max or BY_ID_SINCE) >= BY_ID_SINCE
+        by_id = self.producer.version_max is None or self.producer.version_max >= BY_ID_SINCE
         topic = TopicProduceData(partition_data=[data])
         if by_id:
             topic.topic_id = self.producer.topic_id
@@ -219,18 +220,17 @@ class Producer(CheckedClient):
         self.acks = -1 if idempotent else self.rng.choice((1, -1))
         self.version_max = self.rng.choice((None, 9, 12))  # the Produce version; None is the newest
         if not self.is_alone and name.startswith(BRIEF):
-            # This topic's name is reused, and a broker with old metadata may take it for an earlier topic. So send the id.
+            # A broker with old metadata may mistake this reused name for an earlier topic. The newest version sends the topic id.
             self.version_max = None
-        drawn = (
+        random_pace = (
             Pace(records_max=4, pause_ms_max=self.rng.choice((100, 300, 1000)), long_every=40)
             if self.is_alone
             else Pace(records_max=20, pause_ms_max=self.rng.choice((500, 1000, 2000)), long_every=300)
         )
-        self.pace = pace or drawn
+        self.pace = pace or random_pace
         self.stopping = False
-        # Records that were acknowledged, even if only by the leader.
-        self.written = 0
-        self.refused: dict[ErrorCode, int] = {}
+        self.written = 0  # records that were acknowledged, even if only by the leader
+        self.refused: dict[ErrorCode, int] = {}  # how often each error was returned
         # Batches that were sent again, were already in the log, and were acknowledged with their first offset.
         self.duplicates = 0
         self.lanes = [Lane(self, index) for index in range(partitions)]

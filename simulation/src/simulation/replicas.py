@@ -20,13 +20,11 @@ from tinykraft_wire.record.batch import BatchHeader, Buffer, crc_is_right, iter_
 from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import iter_records
 
-from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows
+from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows  # a Key is (topic id, partition index)
 from simulation.world import DATA
 
-# This topic is not read here, because the module `compacted` checks it.
-COMPACTED = "compacted"
-# The compacted topic that transactions write to.
-LATEST = "latest"
+COMPACTED = "compacted"  # this topic is not read here, because the module `compacted` checks it
+LATEST = "latest"  # the compacted topic that transactions write to
 WITH_GAPS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, LATEST})  # compacted topics, whose offsets have gaps
 DECODED_MAX = 1024
 
@@ -40,8 +38,7 @@ class Batch(NamedTuple):
     crc: int
     values: tuple[bytes, ...]
     is_control: bool
-    # The type of each record of a control batch.
-    control_types: tuple[int, ...] = ()
+    control_types: tuple[int, ...] = ()  # the type of each record of a control batch
 
 
 @lru_cache(maxsize=DECODED_MAX)
@@ -67,11 +64,9 @@ def _is_as_written(header: BatchHeader) -> bool:  # whether compaction has left 
 
 @dataclass
 class _Segment:
-    """The position up to which a segment file was read."""
-
     file: Any  # the simulated file; its `cuts` counts its truncations
     cuts: int
-    position: int = 0
+    position: int = 0  # the number of bytes that were read
 
     def is_uncut(self, file: Any) -> bool:
         """Whether this is the same file, not truncated since."""
@@ -83,22 +78,19 @@ class LogView:
     """One replica. `batches` by base offset, in their order; `start` and `end` are offsets."""
 
     topic: str
-    directory: object
+    directory: object  # the simulated directory, kept to notice when another one replaces it
     batches: dict[int, Batch] = field(default_factory=dict)
-    records: dict[int, bytes] = field(default_factory=dict)
+    records: dict[int, bytes] = field(default_factory=dict)  # the values by offset
     start: int = 0
     end: int = 0
-    # How often the log restarted beyond its previous end.
-    restarts: int = 0
-    # How often compaction has taken batches out of it.
-    compactions: int = 0
+    restarts: int = 0  # how often the broker discarded the log, and continued it at a higher offset
+    compactions: int = 0  # how often compaction has taken batches out of it
     # Batches of transactions whose marker was read, until the audit takes them: base offset, leader epoch, whether committed.
     ended: list[tuple[int, int, bool]] = field(default_factory=list)
     # By producer id: the base offsets and leader epochs of the batches that wait for a marker.
-    _open: dict[int, list[tuple[int, int]]] = field(default_factory=dict)
-    _segments: dict[int, _Segment] = field(default_factory=dict)
-    # The entries of the directory at the last check.
-    _files: dict[str, Any] = field(default_factory=dict)
+    _open_batches: dict[int, list[tuple[int, int]]] = field(default_factory=dict)
+    _segments: dict[int, _Segment] = field(default_factory=dict)  # by base offset
+    _files: dict[str, Any] = field(default_factory=dict)  # the entries of the directory at the last check
 
     @property
     def has_gaps(self) -> bool:
@@ -106,44 +98,47 @@ class LogView:
 
     def scan(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
         """Read the directory's entries (`inside`). Returns the new batches, and the offset of the first truncated one or None."""
-        if self._is_read(inside):
+        if self._is_up_to_date(inside):
             return [], None
         self._files = dict(inside)
-        files = sorted((int(name[:-4]), file) for name, file in inside.items() if name.endswith(".log"))
-        before = self._forget(dict(files))  # the batches that are read again, to find out which of them have changed
-        came: list[Batch] = []  # all batches read in this call
+        files = sorted((int(name.removesuffix(".log")), file) for name, file in inside.items() if name.endswith(".log"))
+        old_batches = self._forget(dict(files))  # the batches that are read again, to find out which of them have changed
+        read_batches: list[Batch] = []  # all batches read in this call
         for base, file in files:
             segment = self._segments.get(base)
             if segment is None:
                 if self.has_gaps:
                     self.end = max(self.end, base)
                 elif base != self.end:
-                    # The log restarted after a snapshot or at the leader's start offset, or this is its first read.
+                    # The segment does not continue the known log, so the view starts anew. Either this is the first read, or the
+                    # broker has discarded its log to continue after a snapshot or at the leader's start offset.
                     self.restarts += self.end > 0
-                    self.batches, self.records, self.end, before = {}, {}, base, {}
-                    # The markers of open transactions may be among the skipped records, so no later marker ends them.
-                    self._open = {}
+                    self.batches, self.records, old_batches = {}, {}, {}
+                    self.end = base
+                    # The markers of open transactions may be among the skipped records, so forget these transactions.
+                    self._open_batches = {}
                 segment = self._segments[base] = _Segment(file, file.cuts)
-            self._read(segment, came)
-        self.begin_at(files[0][0] if files else self.end)
-        gone = [base for base, batch in before.items() if self.batches.get(base) != batch]
+            self._read(segment, read_batches)
+        self.begin_at(min((base for base, _ in files), default=self.end))
+        missing_bases = [base for base, batch in old_batches.items() if self.batches.get(base) != batch]
         if self.has_gaps:
             # A missing batch was truncated if another has its offset or the log ends before it. Otherwise compaction removed it.
-            cut = [base for base in gone if base in self.batches or base >= self.end]
-            self.compactions += gone != cut
-            gone = cut
-        return [batch for batch in came if before.get(batch.base) != batch], min(gone, default=None)
+            truncated_bases = [base for base in missing_bases if base in self.batches or base >= self.end]
+            self.compactions += missing_bases != truncated_bases
+            missing_bases = truncated_bases
+        return [batch for batch in read_batches if old_batches.get(batch.base) != batch], min(missing_bases, default=None)
 
     def begin_at(self, start: int) -> None:
         """Forget the records below a new log start offset, although they may still be on disk."""
         if start > self.start:
+            # If the offset is inside a batch, keep that whole batch.
             start = next((batch.base for batch in self.batches.values() if batch.base < start < batch.end), start)
             self.batches = {base: batch for base, batch in self.batches.items() if base >= start}
             self.records = {offset: value for offset, value in self.records.items() if offset >= start}
             self.start = start
 
-    def _is_read(self, inside: Mapping[str, Any]) -> bool:
-        """Whether the files are the known ones, and the segments completely read."""
+    def _is_up_to_date(self, inside: Mapping[str, Any]) -> bool:
+        """Whether the directory has the same files as at the last scan, and no segment has grown or been truncated."""
         if inside != self._files:
             return False
         return all(
@@ -152,22 +147,23 @@ class LogView:
         )
 
     def _forget(self, files: Mapping[int, Any]) -> dict[int, Batch]:
-        """Forget replaced or truncated segments, which are then read again from the start; returns their batches."""
+        """Forget all segments from the first replaced or truncated one on, to read them again. Returns their batches."""
         for base in list(self._segments):
             if base not in files and all(other > base for other in files):
-                del self._segments[base]  # Deleted at the start of the log.
-        stale = [base for base, segment in self._segments.items() if not segment.is_uncut(files.get(base))]
-        if not stale:
+                del self._segments[base]  # deleted at the start of the log, which is no truncation
+        stale_bases = [base for base, segment in self._segments.items() if not segment.is_uncut(files.get(base))]
+        if not stale_bases:
             return {}
-        lowest = min(stale)
-        for base in [base for base in self._segments if base >= lowest]:
+        first_stale = min(stale_bases)
+        for base in [base for base in self._segments if base >= first_stale]:
             del self._segments[base]
-        before = {base: batch for base, batch in self.batches.items() if base >= lowest}
-        self.batches = {base: batch for base, batch in self.batches.items() if base < lowest}
-        self.records = {offset: value for offset, value in self.records.items() if offset < lowest}
-        self._open = {producer: [place for place in batches if place[0] < lowest] for producer, batches in self._open.items()}
-        self.end = min(lowest, self.end)
-        return before
+        old_batches = {base: batch for base, batch in self.batches.items() if base >= first_stale}
+        self.batches = {base: batch for base, batch in self.batches.items() if base < first_stale}
+        self.records = {offset: value for offset, value in self.records.items() if offset < first_stale}
+        for producer_id, batches in self._open_batches.items():
+            self._open_batches[producer_id] = [(base, epoch) for base, epoch in batches if base < first_stale]
+        self.end = min(first_stale, self.end)
+        return old_batches
 
     def between(self, start: int, end: int) -> Iterator[Batch]:
         """The batches from the base offset `start` up to `end`."""
@@ -178,7 +174,8 @@ class LogView:
             yield batch
             start = batch.end
 
-    def _read(self, segment: _Segment, came: list[Batch]) -> None:
+    def _read(self, segment: _Segment, read_batches: list[Batch]) -> None:
+        """Read a segment's new batches into the view, and append them to `read_batches`."""
         content = segment.file.content
         if segment.position == len(content):
             return
@@ -197,13 +194,13 @@ class LogView:
                 self.batches[batch.base] = batch
                 if not batch.is_control:
                     self.records.update(enumerate(batch.values, batch.base))
-                came.append(batch)
+                read_batches.append(batch)
 
     def _follow_transaction(self, header: BatchHeader, data: Buffer) -> None:
         if header.is_control and (marker := read_marker(data, header)) is not None:
-            self.ended += [(*place, marker.committed) for place in self._open.pop(header.producer_id, ())]
+            self.ended += [(base, epoch, marker.committed) for base, epoch in self._open_batches.pop(header.producer_id, ())]
         elif not header.is_control and header.records_count:
-            self._open.setdefault(header.producer_id, []).append((header.base_offset, header.partition_leader_epoch))
+            self._open_batches.setdefault(header.producer_id, []).append((header.base_offset, header.partition_leader_epoch))
 
 
 class Change(NamedTuple):
@@ -212,15 +209,14 @@ class Change(NamedTuple):
     key: Key
     log: LogView
     came: list[Batch]
-    # The offset of the first truncated batch.
-    cut_to: int | None
+    cut_to: int | None  # the offset of the first truncated batch
 
 
 def topic_id_of(directory: Any) -> UUID | None:
     """The id in a directory's `partition.metadata`, if that file is complete."""
     file = directory.entries.get("partition.metadata")
-    found = IDENTITY.fullmatch(bytes(file.content).decode(errors="replace").strip()) if file is not None else None
-    return uuid_from_base64(found[1]) if found is not None else None
+    id_match = IDENTITY.fullmatch(bytes(file.content).decode(errors="replace").strip()) if file is not None else None
+    return uuid_from_base64(id_match[1]) if id_match is not None else None
 
 
 class Disk:
@@ -229,7 +225,7 @@ class Disk:
     def __init__(self, storage: SimulatedStorage) -> None:
         self._storage = storage
         self.logs: dict[Key, LogView] = {}
-        self._directories: dict[str, tuple[object, Key]] = {}
+        self._directories: dict[str, tuple[object, Key]] = {}  # by name: the directory and its partition
         self._scanned_at = -1  # the disk's change counter at the last complete scan
 
     def scan(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
@@ -237,17 +233,17 @@ class Disk:
         if self._scanned_at == self._storage.changes:
             return
         self._scanned_at = self._storage.changes if only is None else -1
-        top: Mapping[str, Any] = self._storage.inside(DATA)
-        self._forget_gone(top)
-        for name, directory in list(top.items()):
+        directories: Mapping[str, Any] = self._storage.inside(DATA)
+        self._forget_gone(directories)
+        for name, directory in list(directories.items()):
             if only is not None and not name.startswith(only):
                 continue
-            known = self._directories.get(name)
-            if known is None or known[0] is not directory:
-                known = self._identify(name, directory)
-                if known is None:
+            entry = self._directories.get(name)
+            if entry is None or entry[0] is not directory:
+                entry = self._identify(name, directory)
+                if entry is None:
                     continue
-            key = known[1]
+            _, key = entry
             log = self.logs.get(key)
             if log is None or log.directory is not directory:
                 log = self.logs[key] = LogView(name.rpartition("-")[0], directory)
@@ -255,15 +251,16 @@ class Disk:
             if came or cut_to is not None or log.ended:
                 on_change(Change(key, log, came, cut_to))
 
-    def _forget_gone(self, top: Mapping[str, Any]) -> None:
+    def _forget_gone(self, directories: Mapping[str, Any]) -> None:
         """Forget directories that were renamed for deletion, or replaced."""
-        for name in [name for name, (directory, _) in self._directories.items() if top.get(name) is not directory]:
-            self.logs.pop(self._directories.pop(name)[1], None)
+        for name in [name for name, (directory, _) in self._directories.items() if directories.get(name) is not directory]:
+            _, key = self._directories.pop(name)
+            self.logs.pop(key, None)
 
     def _identify(self, name: str, directory: Any) -> tuple[object, Key] | None:  # the directory and its partition
         if not PARTITION_DIRECTORY.fullmatch(name) or name.startswith(f"{COMPACTED}-"):
             return None
         if (topic_id := topic_id_of(directory)) is None:
             return None
-        known = self._directories[name] = (directory, (topic_id, int(name.rpartition("-")[2])))
-        return known
+        entry = self._directories[name] = (directory, (topic_id, int(name.rpartition("-")[2])))
+        return entry

@@ -17,8 +17,6 @@ NOBODY = -1  # the node id of an unknown or missing leader
 
 
 class Leader(NamedTuple):
-    """The leader of a partition."""
-
     host: str
     epoch: int = NO_EPOCH
 
@@ -30,8 +28,7 @@ class Routes:
         self._told_leader = told_leader
         self._hosts: dict[int, str] = {}
         self._leaders: dict[Key, tuple[int, int]] = {}  # the leader's node id and epoch
-        # Partitions whose known leader turned out to be wrong.
-        self._stale: set[Key] = set()
+        self._stale: set[Key] = set()  # partitions whose known leader turned out to be wrong
 
     def host(self, node_id: int) -> str | None:
         return self._hosts.get(node_id)

@@ -14,9 +14,9 @@ from simulation.admin import Admin, Observer
 from simulation.compacted import CompactedTopic
 from simulation.consumer import Consumer
 from simulation.groups import kinds as group_kinds
-from simulation.groups.consumer_team import ConsumerTeam
+from simulation.groups.consumer_team import ConsumerTeam  # a "team" runs and checks the members of one group
 from simulation.groups.member_faults import MemberFaults
-from simulation.groups.share_team import ShareTeam
+from simulation.groups.share_team import ShareTeam  # for a share group, which reads a topic as a queue (KIP-932)
 from simulation.growing import kinds as growing_kinds
 from simulation.growing.readers import ReplicaReader
 from simulation.oracle import InvariantBroken
@@ -25,7 +25,7 @@ from simulation.replicas import COMPACTED
 from simulation.script import Script  # a Script is a generator; `yield` waits like `await`
 from simulation.trace import replay_command
 from simulation.transactions import kinds as transaction_kinds
-from simulation.transactions.application import Application
+from simulation.transactions.application import Application  # the exactly-once workload
 from simulation.transactions.worker_faults import WorkerFaults
 from simulation.under_test import cluster_of
 from simulation.world import Simulation
@@ -69,49 +69,50 @@ class Scenario:
     """One simulation run: clients under faults from a seed, then a time without faults, then the final checks."""
 
     random_faults = True
-    # The values that the seed chooses from. If `pace` is None, each producer draws its own.
-    delays_ms: tuple[int, ...] = DELAYS_MS
-    segments_ms: tuple[int, ...] = (1500, 5000, 10**9)
-    pace: Pace | None = None
+    delays_ms: tuple[int, ...] = DELAYS_MS  # the seed chooses one as the longest network delay
+    segments_ms: tuple[int, ...] = (1500, 5000, 10**9)  # the seed chooses one as each topic's segment.ms
+    pace: Pace | None = None  # the producers' write load; with None, each draws its own
 
     def __init__(self, seed: int | str, kind: str = "process") -> None:
         self.seed = seed
         self.kind = kind
         self.simulation = Simulation(f"{kind} {seed}")
         self.under_test = cluster_of(self.simulation, kind, random_faults=self.random_faults)
-        # The kind whose clients this run has.
-        self._workload = workload = growing_kinds.WORKLOADS.get(kind, kind)
+        # A "growing" kind (reassignments and changing voters) borrows the clients of another kind; all others have their own.
+        self._workload_kind = workload_kind = growing_kinds.WORKLOADS.get(kind, kind)
         self.hosts = self.under_test.hosts
         self.oracle = self.under_test.oracle
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
-        if kind in SPECIAL or kind in growing_kinds.KINDS:
+        if kind in SPECIAL or kind in growing_kinds.KINDS:  # these need many round trips within their timeouts
             self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_kinds.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None  # the writer and checking reader of a compacted topic
         self.topics: dict[str, tuple[UUID, int]] = {}  # by name: the topic id and the partition count
-        self.groups = {} if workload in SPECIAL else dict(GROUPS)
+        self.groups = {} if workload_kind in SPECIAL else dict(GROUPS)
         self.admin = Admin(self.simulation, self.oracle, "admin", self.under_test.brokers)
         self.observer = Observer(self.simulation, self.oracle, "observer", self.under_test.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.under_test.plan(random_faults=self.random_faults and workload not in group_kinds.KINDS)
+        # In a run with a group, `MemberFaults` starts the faults later, when the team is set up.
+        self.plan = self.under_test.plan(random_faults=self.random_faults and workload_kind not in group_kinds.KINDS)
         self.under_test.start()
         brokers = [host for host in self.hosts if host.config.is_broker]
-        self.application = Application(self.admin, brokers) if workload in transaction_kinds.KINDS else None
+        self.application = Application(self.admin, brokers) if workload_kind in transaction_kinds.KINDS else None
         self.team: ConsumerTeam | ShareTeam | None = None
-        if workload in group_kinds.KINDS:
-            self.team = (ShareTeam if workload.startswith(group_kinds.SHARE_GROUPS) else ConsumerTeam)(self.admin, brokers)
+        if workload_kind in group_kinds.KINDS:
+            team_class = ShareTeam if workload_kind.startswith(group_kinds.SHARE_GROUPS) else ConsumerTeam
+            self.team = team_class(self.admin, brokers)
             self.admin.spawn(self._set_up_team(self.team))
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
-        self._own_workload = self.application or self.team
+        self._own_workload = self.application or self.team  # None with the usual producers and consumers
 
     def _set_up_application(self, application: Application) -> Script:
         if self.kind in growing_kinds.KINDS:
             application.make_reader = ReplicaReader
         if self.random_faults:
-            WorkerFaults(application, self.plan)
+            WorkerFaults(application, self.plan)  # schedules its own faults
         self.producers.append((yield from application.set_up()))
         self.admin_is_done = True
 
@@ -119,17 +120,17 @@ class Scenario:
         team.is_unreliable = self.random_faults
         self.producers.append((yield from team.set_up()))
         if self.random_faults:
-            MemberFaults(team, self.plan, KINDS[self.kind])
+            MemberFaults(team, self.plan, KINDS[self.kind])  # schedules its own faults
         self.admin_is_done = True
 
     def _set_up(self) -> Script:
-        # Pipelined runs get no short segment.ms, because duplicates of pipelined batches are detected only within a segment
-        # (Kafka's snapshots keep one batch per producer).
-        short = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
+        # Kafka's producer snapshots keep one batch per producer, so a broker detects duplicates of pipelined batches only within
+        # a segment. Pipelined runs therefore keep the long default of segment.ms.
+        brief_settings = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
         for name, count in self.under_test.topics:
             settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}
             self.topics[name] = ((yield from self.admin.create_topic(name, count, settings)), count)
-        if self._workload in compacted.KINDS:
+        if self._workload_kind in compacted.KINDS:
             topic_id = yield from self.admin.create_topic(COMPACTED, 1, compacted.TOPIC_SETTINGS)
             self.compacted = CompactedTopic(
                 self.simulation, self.oracle, self.under_test.brokers, topic_id, deletes=self.random_faults
@@ -142,7 +143,8 @@ class Scenario:
                 self._add_consumer(group)
         if self.random_faults:
             self._churn_members()
-        yield from self.admin.churn(self._use_brief_topic, lambda: self.plan.over, short)  # creates and deletes "brief" topics
+        # Until the faults are over, create and delete short-lived ("brief") topics, each with a producer.
+        yield from self.admin.churn(self._use_brief_topic, lambda: self.plan.over, brief_settings)
         self.admin_is_done = True
 
     def _add_producer(self, name: str, topic: str, topic_id: UUID, partitions: int, *, idempotent: bool) -> None:
@@ -172,15 +174,15 @@ class Scenario:
     def _churn_members(self) -> None:
         """Replace a group member now and then."""
 
-        def strike() -> None:
+        def replace_member() -> None:
             if self.plan.over:
                 return
             member = self._rng.choice([consumer for consumer in self.consumers if not consumer.leaving])
             member.leaving = True
             self._add_consumer(member.group)
-            self.simulation.later(self._rng.randint(2000, 8000), strike)
+            self.simulation.later(self._rng.randint(2000, 8000), replace_member)
 
-        self.simulation.later(self._rng.randint(2000, 8000), strike)
+        self.simulation.later(self._rng.randint(2000, 8000), replace_member)
 
     @property
     def replay_command(self) -> str:
@@ -197,7 +199,7 @@ class Scenario:
             self._run()
         except InvariantBroken as error:
             raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
-        known = self.oracle.partitions.values()
+        partitions = self.oracle.partitions.values()
         occurrences = self.under_test.occurrences()
         if self.compacted is not None:
             occurrences["compacted topic read"] = self.compacted.readings
@@ -216,7 +218,7 @@ class Scenario:
             incarnations=sum(host.incarnations for host in self.hosts),
             acknowledged=self.acknowledged,
             written=sum(producer.written for producer in self.producers),
-            lost=sum(len(partition.lost) for partition in known),
+            lost=sum(len(partition.lost) for partition in partitions),
             struck=self.plan.struck,
             commits=sum(commits.count for commits in self.oracle.commits.values()),
             checks=self.observer.checks,
@@ -227,7 +229,8 @@ class Scenario:
 
     def _run(self) -> None:
         simulation, under_test = self.simulation, self.under_test
-        simulation.run_until(under_test.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
+        _, longest_pause_ms = faults.PAUSE_MS  # between two faults
+        simulation.run_until(under_test.faults_until_ms + longest_pause_ms, lambda: self.plan.over)
         # Faults may have kept the ISRs too small for most of the time, so the producers continue until they have written enough.
         deadline_ms = simulation.clock.now_ms + 2 * under_test.served_within_ms
         simulation.run_until(deadline_ms, self._has_enough)
@@ -243,25 +246,25 @@ class Scenario:
     def _finish(self) -> None:
         """Stop the producers, wait until everything is served, and check the end."""
         simulation = self.simulation
-        # A group's `Team` stops its producer itself.
-        for producer in self.producers if self.team is None else ():
-            producer.stopping = True
+        if self.team is None:  # a team stops its producer itself
+            for producer in self.producers:
+                producer.stopping = True
         if self.compacted is not None:
             self.compacted.stopping = True
         if self._own_workload is not None:
             self._own_workload.finish()
         # Fsyncs that were queued on a slow disk stay slow, so the time allowed for recovery starts after the last of them.
-        mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
-        deadline_ms = mended_ms + self.under_test.served_within_ms
+        disks_idle_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
+        deadline_ms = disks_idle_ms + self.under_test.served_within_ms
         while (missing := self.waits_for()) is not None:
             if simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"{self.under_test.served_within_ms} ms after the last fault, {missing}")
             simulation.run_until(simulation.clock.now_ms + CHECK_EVERY_MS)
         # Wait for a last round of the observer. A group's `Team` has done its own final check.
         if self.team is None:
-            if self.oracle.responses_lag:
+            if self.oracle.responses_lag:  # so far, the oracle has tolerated outdated metadata
                 self._wait_for_current_responses()
-            self._wait_for_checks(2)
+            self._wait_for_checks(2)  # the first of these rounds may have begun earlier
         self.under_test.check_end()
         if self._own_workload is not None:
             self._own_workload.check_end()
@@ -275,13 +278,13 @@ class Scenario:
         newest, limit_ms = max(offsets()), self.under_test.served_within_ms
         if not self.simulation.run_until(self.simulation.clock.now_ms + limit_ms, lambda: min(offsets()) >= newest):
             raise InvariantBroken(f"in peace, the brokers' metadata stays at the offsets {offsets()} for {limit_ms} ms")
-        # An older response may still be in flight.
-        self._wait_for_checks(1)
+        self._wait_for_checks(1)  # an older response may still be in flight
         self.oracle.responses_lag = False
 
     def _wait_for_checks(self, count: int) -> None:
-        wanted, deadline_ms = self.observer.checks + count, self.simulation.clock.now_ms + self.under_test.served_within_ms
-        self.simulation.run_until(deadline_ms, lambda: self.observer.checks >= wanted)
+        target_count = self.observer.checks + count
+        deadline_ms = self.simulation.clock.now_ms + self.under_test.served_within_ms
+        self.simulation.run_until(deadline_ms, lambda: self.observer.checks >= target_count)
 
     def waits_for(self) -> str | None:
         """Describe the first thing that has not finished or recovered yet, or return None."""

@@ -25,12 +25,10 @@ from simulation.world import PORT, Simulation
 Step = Callable[[Callable[[Any], None]], None]
 Script = Generator[Step, Any, Any]
 REQUEST_TIMEOUT_MS = 15_000
-# The request timeout in a cluster is shorter, because another broker may succeed.
-CLUSTER_TIMEOUT_MS = 4_000
+CLUSTER_TIMEOUT_MS = 4_000  # the request timeout in a cluster is shorter, because another broker may succeed
 CONNECT_MS = 10_000
 RETRY_MS = (20, 200)  # the range of the backoff before a retry
-# The key types of FindCoordinator.
-GROUP_KEY, TRANSACTION_KEY = 0, 1
+GROUP_KEY, TRANSACTION_KEY = 0, 1  # the key types of FindCoordinator
 # A stopping broker gets no new partitions, so creating a topic fails with this error until that broker has restarted.
 STOPPING = frozenset({ErrorCode.INVALID_REPLICATION_FACTOR})
 
@@ -70,8 +68,7 @@ class Client:
         self.routes = Routes()
         self._connections: dict[tuple[str, str], ClientConnection] = {}
         self._refreshing = False
-        # What the script waits for, to report when it does not finish.
-        self.doing = "nothing"
+        self.doing = "nothing"  # what the script waits for, to report when it does not finish
 
     @property
     def is_alone(self) -> bool:
@@ -80,11 +77,11 @@ class Client:
 
     def to(self, host: str, purpose: str = "") -> ClientConnection:
         """The connection to a broker, one for each purpose."""
-        found = self._connections.get((host, purpose))
-        if found is None:
-            found = ClientConnection(self.network, self.simulation.clock, host, PORT, self.name, connect_ms=CONNECT_MS)
-            self._connections[host, purpose] = found
-        return found
+        connection = self._connections.get((host, purpose))
+        if connection is None:
+            connection = ClientConnection(self.network, self.simulation.clock, host, PORT, self.name, connect_ms=CONNECT_MS)
+            self._connections[host, purpose] = connection
+        return connection
 
     def disconnect(self, host: str, purpose: str = "") -> None:
         """Close one connection; the next request opens another."""
@@ -127,7 +124,7 @@ class Client:
 
     def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
         """Return a step that sends a request. Its outcome is the response, or a RequestFailed."""
-        through = self.to(host or self.host, purpose)
+        connection = self.to(host or self.host, purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
             def done(outcome: Any) -> None:
@@ -135,7 +132,7 @@ class Client:
                     self.ask_another()
                 resume(outcome)
 
-            through.submit(request, self.request_timeout_ms, done, version_max=version_max)
+            connection.submit(request, self.request_timeout_ms, done, version_max=version_max)
 
         return start
 
@@ -166,11 +163,11 @@ class Client:
         """The leader of a partition, if any broker reports one now."""
         if self.is_alone:
             return Leader(self.host)
-        found = self.routes.leader(topic_id, index)
-        if found is None:
+        leader = self.routes.leader(topic_id, index)
+        if leader is None:
             yield from self.refresh()
-            found = self.routes.leader(topic_id, index)
-        return found
+            leader = self.routes.leader(topic_id, index)
+        return leader
 
     def refresh(self) -> Generator[Step, Any, None]:
         """Request metadata from any broker; one request at a time."""
@@ -189,12 +186,12 @@ class Client:
         response = yield self.asked(request)
         if not isinstance(response, FindCoordinatorResponse):
             return None
-        found = response.coordinators[0]
-        if found.error_code != ErrorCode.NONE:
-            self.note(f"the coordinator of {group}: {error_of(found.error_code).name}")
+        coordinator = response.coordinators[0]
+        if coordinator.error_code != ErrorCode.NONE:
+            self.note(f"the coordinator of {group}: {error_of(coordinator.error_code).name}")
             self.ask_another()
             return None
-        return found.host
+        return coordinator.host
 
     def create_topic(self, name: str, partitions: int = 3, settings: Mapping[str, str] | None = None) -> Script:
         """Create a topic and return its id.

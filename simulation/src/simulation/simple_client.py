@@ -26,8 +26,6 @@ FETCH_BYTES_MAX = 1 << 20
 
 
 class Written(NamedTuple):
-    """The partition and offset of a written record."""
-
     partition: int
     offset: int
 

@@ -26,13 +26,11 @@ from simulation.scenario import Outcome, Scenario
 from simulation.scripted import run  # runs one seed of a "kind", which is a named configuration of cluster, clients and faults
 from simulation.trace import replay_command
 
-# The limit of CPU time for one run, which is a few hundred times the usual.
-RUN_SECONDS_MAX = 600
+RUN_SECONDS_MAX = 600  # the limit of CPU time for one run, which is a few hundred times the usual
 GARBAGE_THRESHOLD = 200_000  # allocations between two garbage collections
 # Modules of the broker that a simulated one never loads.
 NOT_SIMULATED = ("tinykraft.cli", "tinykraft.testing", "tinykraft.sasl.oauthbearer")
-# How often an idle worker checks that its parent process is alive.
-PARENT_POLL_SECONDS = 1.0
+PARENT_POLL_SECONDS = 1.0  # how often an idle worker checks that its parent process is alive
 CONTEXT = multiprocessing.get_context("fork")
 
 

@@ -101,8 +101,7 @@ class Host:
         self.broker: Broker | None = None
         self.ready = False
         self.paused = False
-        # Whether the broker has opened its log directory, and so recovered the metadata log.
-        self.opened = False
+        self.opened = False  # whether the broker has opened its log directory, and so recovered the metadata log
         self.incarnations = 0  # how often the broker was started
         self.restart_after_ms: int | None = 500
         # How the crash that `die_within` has scheduled will happen: "process", or "torn" for a power cut.

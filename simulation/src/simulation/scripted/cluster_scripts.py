@@ -3,7 +3,7 @@
 Each function drives a running cluster into one dangerous situation. It asserts nothing: the simulation's general invariants are
 checked throughout, and again after the function has returned and all faults are repaired. `run.wait_until` and `run.let_pass`
 advance the simulated time. `run.wires.part(a, b)` blocks the traffic from a to b until `heal`. A `key` is a topic id and a
-partition index, and `run.partition` is the first partition of the test topic.
+partition index, and `run.partition` is the first partition of the test topic. `run.complete` runs a client's request to its end.
 """
 
 from tinykraft.metadata.records import decode_record
@@ -24,10 +24,8 @@ from simulation.world import DATA, PORT, Host
 # Enough time for every producer to send a batch and get the response, but less than replica.lag.time.max.ms.
 ROUND_MS = 900
 GROUP = "mail"  # one of the run's two consumer groups
-# Enough for several snapshots of the metadata.
-CHANGES_MAX = 300
-# How often a script retries a race whose outcome it cannot control.
-ATTEMPTS_MAX = 20
+CHANGES_MAX = 300  # enough for several snapshots of the metadata
+ATTEMPTS_MAX = 20  # how often a script retries a race whose outcome it cannot control
 
 # Leaders and followers.
 
@@ -63,7 +61,7 @@ def leader_dies_before_followers_know_the_high_watermark(run: ScriptedCluster) -
 
     run.wait_for_more("records on both followers", replicated_end)
     for follower in followers:
-        run.wires.part(leader.name, follower.name)
+        run.wires.part(leader.name, follower.name)  # their fetches still raise the high watermark, but they never learn it
     run.wait_until("a client knows that they are committed", lambda: run.committed_end(key) >= replicated_end())
     run.kill(leader)
     run.wires.heal()
@@ -150,7 +148,7 @@ def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
     run.wait_for_more("rounds of compaction", lambda: min(run.log(host, key).compactions for host in run.hosts))
-    # A later commit would replace what the new coordinator has failed to load.
+    # Pause the consumers, because a new commit would hide that the next coordinator has failed to load an offset.
     with run.consumers_paused():
         run.kill(coordinator)
         run.wait_for_new_leader(key, coordinator)
@@ -166,7 +164,7 @@ def controller_dies(run: ScriptedCluster) -> None:
     old = run.controller
     run.kill(old)
     run.wait_until("the old controller is fenced", lambda: run.is_fenced(old))
-    # The start of the log is deleted only when a snapshot replaces an earlier one.
+    # Two snapshots are needed, because the start of the log is deleted only when a snapshot replaces an earlier one.
     _change_metadata_until_snapshot(run, beyond=run.metadata_log(old).end)
     _change_metadata_until_snapshot(run, beyond=run.metadata_log(run.controller).end)
 
@@ -174,7 +172,7 @@ def controller_dies(run: ScriptedCluster) -> None:
 def _change_metadata_until_snapshot(run: ScriptedCluster, *, beyond: int) -> None:
     """Change a setting repeatedly, until the controller has snapshots and all of them end after the offset `beyond`."""
     for number in range(CHANGES_MAX):
-        names = run.controller.storage.inside(METADATA_DIRECTORY)
+        names = run.controller.storage.inside(METADATA_DIRECTORY)  # a snapshot is named `<end offset>-<epoch>.checkpoint`
         if min((int(name.partition("-")[0]) for name in names if name.endswith(".checkpoint")), default=0) > beyond:
             return
         run.complete("changed a setting", run.admin, run.admin.set_config(run.partition[0], "retention.ms", str(10**9 + number)))
@@ -240,10 +238,10 @@ def _cut_all_off(run: ScriptedCluster) -> bool:
     run.let_pass(UNREACHABLE_AFTER_MS + 100)
     run.wires.heal()
     run.wait_until("a controller is active", lambda: any(broker.controller.active for broker in brokers))
-    has_findings = any(broker.controller.active and broker.failure_detector.recently_closed() for broker in brokers)
+    suspects_a_broker = any(broker.controller.active and broker.failure_detector.recently_closed() for broker in brokers)
     run.wait_until("there is a new controller", lambda: run.audit.quorum_epoch > epoch)
     run.let_pass(ROUND_MS)
-    return has_findings
+    return suspects_a_broker
 
 
 def _cut_repeatedly(run: ScriptedCluster, host: Host, other: Host) -> None:
@@ -259,26 +257,27 @@ def disk_of_a_leader_fails(run: ScriptedCluster) -> None:
     """Give a leader a long queue of fsyncs, then no file descriptors, and then bad sectors."""
     leader = run.leader(run.partition)
     storage = leader.storage
-    storage.delay_fsyncs(LONG_QUEUE_MS + run.segments_ms[0] + 2 * ROUND_MS)
+    storage.delay_fsyncs(LONG_QUEUE_MS + run.segments_ms[0] + 2 * ROUND_MS)  # outlasts the next segment roll
     run.wait_until("an fsync waits", lambda: storage.occurred["fsync behind a long queue"])
     storage.descriptors_max = storage.descriptors
     run.wait_until("a file cannot be opened", lambda: storage.occurred["no descriptor"])
     storage.descriptors_max = None
 
-    def has_read_a_bad_sector() -> int:
+    def damage_and_count_errors() -> int:
         """Damage the currently active segment, and return the number of read errors so far."""
         storage.fail_reads(run.newest_segment(leader)[0])
         return storage.occurred["read error"]
 
-    run.wait_until("a read fails", has_read_a_bad_sector)
+    run.wait_until("a read fails", damage_and_count_errors)
 
 
 def leader_loses_power_and_is_back_at_once(run: ScriptedCluster) -> None:
     """Let a leader lose committed records, but not its vote, and register again before its session has ended (KIP-966)."""
     key = run.partition_away_from_controller()
     leader = run.leader(key)
-    directory = leader.storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]
+    directory = leader.storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]  # the metadata log's directory
     assert isinstance(directory, Directory)
+    # `quorum-state` holds the node's vote, and `survives()` lists the entries of a directory that a power cut keeps.
     run.wait_until("the name of the file with its vote is durable", lambda: "quorum-state" in directory.survives())
     run.wait_for_more("committed records", lambda: run.committed_end(key))
     run.cut_power(leader)
@@ -297,22 +296,22 @@ def all_lose_power(run: ScriptedCluster) -> None:
 def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
     """Cut the power of two replicas, stop the intact one so that it cannot be elected, and restart the two while it is down."""
     key, intact = run.partition, run.controller
-    torn = run.others(intact)  # the hosts that lose their unsynced writes
-    for host in torn:
+    damaged_hosts = run.others(intact)  # the hosts that lose their unsynced writes
+    for host in damaged_hosts:
         host.storage.delay_fsyncs(2 * ROUND_MS)
     run.let_pass(ROUND_MS)
-    for host in torn:
+    for host in damaged_hosts:
         run.cut_power(host)
-    intact.restart_after_ms = None
+    intact.restart_after_ms = None  # no automatic restart
     intact.stop()
     run.let_pass(1)
     # Start only one, because together they could elect a controller that does not know of the stop.
-    torn[0].start()
+    damaged_hosts[0].start()
     run.wait_until("the intact one has left the ISR", lambda: intact not in run.isr(key))
-    torn[1].start()
+    damaged_hosts[1].start()
     partition = run.audit.view.partitions[key]
     run.wait_until("no replica is eligible", lambda: not partition.isr and not partition.elr)
-    run.wait_until("only the torn ones run", lambda: intact.broker is None and all(host.ready for host in torn))
+    run.wait_until("only the torn ones run", lambda: intact.broker is None and all(host.ready for host in damaged_hosts))
     run.let_pass(2 * ROUND_MS)
 
 
@@ -340,5 +339,5 @@ SCRIPTS = (
     two_lose_power_and_the_third_stops,
     leader_loses_power_and_is_back_at_once,
 )
-BEYOND_BUDGET = (all_lose_power,)  # run with more data loss allowed than replication can survive
+BEYOND_BUDGET = (all_lose_power,)  # run with checks that accept the loss of acknowledged records
 FLUSHED = (all_lose_power_while_they_flush,)  # run with flush.messages=1

@@ -112,5 +112,4 @@ class ScriptedCommands(ScriptedGrowth):
             return len(unfenced) == len(self.brokers) and all(host.ready for host in self.hosts) and is_in_sync
 
         self.wait_until("the cluster is whole", is_whole)
-        # The metadata of the brokers, which the commands read, follows the controller's.
-        self.let_pass(500)
+        self.let_pass(500)  # the metadata of the brokers, which the commands read, follows the controller's

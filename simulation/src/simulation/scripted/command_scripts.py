@@ -3,6 +3,7 @@
 Each function drives the cluster into one dangerous situation, in which the checks of `command_scenario` and the simulation's
 general invariants must hold. A "move" is a partition reassignment. The last two scripts draw commands and faults from the seed.
 `run.succeed` runs a command that must succeed, and `run.command` one that may fail or is interrupted when `until` holds.
+`run.run_without_effect` runs one that must change nothing. `run.partition` is the first partition of TOPIC, the test topic.
 """
 
 import random
@@ -30,9 +31,10 @@ FAULTS = (  # names from `cluster_faults`; a repeated name is drawn more often
 
 
 def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
-    """Move a partition to a live and a dead broker, kill its old replica so the live one leads, and decommission the dead."""
+    """Decommission a dead broker that is the target of a stuck move, while the other target already leads the partition."""
     old, new, dead, _ = run.brokers
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
+    # First move TOPIC off the two brokers that will be killed.
     run.succeed("rebalance", topic=[TOPIC], replication_factor=2)
     run.move(run.partition, [new, run.brokers[-1]])
     run.wait_until_moved(run.partition)
@@ -41,7 +43,7 @@ def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
     run.wait_until("the first new replica is in sync", lambda: new in run.isr(key))
     run.kill(old)
     run.wait_for_new_leader(key, old)
-    run.wait_for_more("records on the new leader", lambda: run.committed_end(key), run.pace.records_max + 1)
+    run.wait_for_more("records on the new leader", lambda: run.committed_end(key), run.pace.records_max + 1)  # over one batch
     run.succeed("decommission", broker=run.id_of(dead))
 
 
@@ -50,6 +52,7 @@ def only_old_replica_restarts_during_a_move(run: ScriptedCommands) -> None:
     old = run.outsider(run.partition)  # a broker without a replica of TOPIC
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
     run.wait_for_more("records", lambda: run.committed_end(key), 20)
+    # A throttle of one byte per second stalls the move, and the command is interrupted as soon as the move has begun.
     run.command("decommission", broker=run.id_of(old), throttle=1, until=lambda: run.state(key).is_moving)
     run.kill_and_wait(old)
     run.let_pass(500)
@@ -67,7 +70,7 @@ def stopped_broker_has_a_hidden_topic(run: ScriptedCommands) -> None:
     run.wait_until_whole()  # all brokers are up and in sync
     leaving = run.outsider(run.partition)
     run.add_topic(ORDERS, 1, {}, on=[leaving])
-    run.retry_until_done(lambda: run.operator.hide_topic(ORDERS, run.terminal.name))
+    run.retry_until_done(lambda: run.operator.hide_topic(ORDERS, run.terminal.name))  # the host on which commands run
     run.let_pass(100)
     run.run_without_effect("decommission", broker=run.id_of(leaving))
     run.kill_and_wait(leaving)
@@ -98,7 +101,7 @@ def power_fails_after_a_decommission(run: ScriptedCommands) -> None:
         host.stop()
         run.wait_until(f"{host.name} has fsynced and restarted", lambda: host.ready)  # noqa: B023 - it is called at once
         run.wait_until_whole()
-    run.audit.budget.unlimited = True  # allows power cuts everywhere at once
+    run.audit.budget.unlimited = True  # lifts the limit on how many hosts may lose unsynced data at once
     run.command("decommission", broker=run.id_of(leaving), until=lambda: run.id_of(leaving) not in run.state(key).replicas)
     for host in run.brokers:
         run.cut_power(host)
@@ -124,7 +127,7 @@ def commands_run_through_power_cuts(run: ScriptedCommands) -> None:
     flushed = {"flush.messages": "1"}
     run.retry_until_done(lambda: run.operator.configure_topic(TOPIC, flushed))
     run.let_pass(FLUSH_MS)
-    run.audit.budget.unlimited = True
+    run.audit.budget.unlimited = True  # lifts the limit on how many hosts may lose unsynced data at once
     _run_commands(run, (*FAULTS, *cluster_faults.POWER_CUTS_TOGETHER * 3), flushed)
 
 
@@ -133,13 +136,13 @@ def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[s
     rng, clock = run.simulation.rng("commands"), run.simulation.clock
     run.add_topic(ORDERS, 3, settings)
     run.throttle_by_hand()
-    run.plan.pause_ms = FAULTS_PAUSE_MS
+    run.plan.pause_ms = FAULTS_PAUSE_MS  # `plan` injects the random faults, at these intervals
     run.plan.begin(faults, clock.now_ms + FAULTS_MS)
     while not run.plan.over:
         _run_any_command(run, rng)
         run.let_pass(rng.randint(0, 300))
     for host in run.hosts:
-        # A broker may fail to start on a full disk, so the final checks must not count that.
+        # A broker may fail to start on a full disk, so remove these failures from the list that the final checks read.
         host.not_started[:] = [reason for reason in host.not_started if "no space left" not in reason]
     run.wires.heal()
     run.wait_until_whole()
@@ -148,13 +151,14 @@ def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[s
 
 
 def _run_any_command(run: ScriptedCommands, rng: random.Random) -> None:
+    """Run a rebalance, or decommission a live or killed broker. Either is interrupted at a random time."""
     clock, host = run.simulation.clock, rng.choice(run.brokers)
     if rng.randrange(3) == 0:
         # Start another move, which the command finds in progress.
         key = rng.choice(list(run.audit.view.partitions))
         run.complete("tried a move", run.operator, run.move_request(key, rng.sample(run.brokers, rng.choice((2, 3)))))
-    signal_ms = clock.now_ms + rng.choice((rng.randint(0, 1500), 5000))
-    options: dict[str, Any] = {"throttle": rng.choice((None, SLOW, FAST)), "until": lambda: clock.now_ms >= signal_ms}
+    interrupt_at_ms = clock.now_ms + rng.choice((rng.randint(0, 1500), 5000))
+    options: dict[str, Any] = {"throttle": rng.choice((None, SLOW, FAST)), "until": lambda: clock.now_ms >= interrupt_at_ms}
     if rng.randrange(2):
         run.command("rebalance", topic=[ORDERS], replication_factor=rng.choice((None, 1, 2, 2, 3)), **options)
         return

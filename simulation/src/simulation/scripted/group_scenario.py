@@ -1,4 +1,4 @@
-"""Helpers for fault scripts on a simulated consumer group or share group.
+"""Helpers for fault scripts on a simulated consumer group, or share group (KIP-932: its members lock and accept single records).
 
 They make members leave, refuse to give up partitions ("cling"), or keep records. No member misbehaves or is replaced unless the
 script says so. A "place" is the index of one of the group's three members, and a `Hold` is one delivery of a record. `team` runs
@@ -25,8 +25,7 @@ from simulation.script import Script  # a Script is a generator; `yield` waits l
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import PORT, Host
 
-# No script leaves a machine unresponsive, so recovery only has to wait for session timeouts.
-SERVED_WITHIN_MS = 8000
+SERVED_WITHIN_MS = 8000  # no script leaves a machine unresponsive, so recovery only has to wait for session timeouts
 
 
 class ScriptedTeam(ScriptedCluster):
@@ -35,7 +34,8 @@ class ScriptedTeam(ScriptedCluster):
     team: ConsumerTeam | ShareTeam
 
     def _set_up_team(self, team: ConsumerTeam | ShareTeam) -> Script:
-        team.is_supervised, team.pace = False, team.pace._replace(pause_ms_max=400)  # no automatic replacements
+        team.is_supervised = False  # members that end are not replaced automatically
+        team.pace = team.pace._replace(pause_ms_max=400)  # the producer writes often
         self.under_test.served_within_ms = SERVED_WITHIN_MS
         self._arrange()
         yield from super()._set_up_team(team)
@@ -60,7 +60,9 @@ class ScriptedConsumerGroup(ScriptedTeam):
     team: ConsumerTeam
 
     def _arrange(self) -> None:
-        self.team.classic, self.team.subscriptions, self.team.instance_ids = 0, SUBSCRIPTIONS[:1], ["instance-0", None, None]
+        self.team.classic = 0  # the probability that a new member uses the classic protocol
+        self.team.subscriptions = SUBSCRIPTIONS[:1]
+        self.team.instance_ids = ["instance-0", None, None]
 
     def _is_at_work(self) -> bool:  # whether the script may start
         return self.admin_is_done and self._is_settled()
@@ -108,7 +110,7 @@ class ScriptedShareGroup(ScriptedTeam):
         self.team.is_read_committed = self.team.writes_transactions = True
         self.team.versions = (2,)  # the version of the share APIs
 
-    def _is_at_work(self) -> bool:
+    def _is_at_work(self) -> bool:  # the script starts once all members have share sessions, and the same member epoch
         members = self.team.members
         return bool(members) and all(member.sessions for member in members) and len({member.epoch for member in members}) == 1
 
@@ -117,7 +119,10 @@ class ScriptedShareGroup(ScriptedTeam):
         return [index for index in range(self.team.partitions) if sum(index in member.assigned for member in members) > 1]
 
     def partition_apart(self) -> int:
-        """Return a shared partition after restarting its leader, which is then neither the controller nor a coordinator."""
+        """Return the index of a shared partition whose leader is neither the controller nor a coordinator.
+
+        A restart takes all roles from the leader, and an election then gives it back only the partitions of the group's topic.
+        """
         index = self.shared_partitions()[0]
         key = (self.team.topic_id, index)
         preferred = self.leader(key)
@@ -132,13 +137,13 @@ class ScriptedShareGroup(ScriptedTeam):
         index = self.shared_partitions()[0] if index is None else index
         member = next(member for member in self.team.members if index in member.assigned)
 
-        def kept() -> list[Hold]:
-            return [hold for hold in member.held if hold.index == index and hold.written_ms and hold not in before]
+        def new_holds() -> list[Hold]:  # `written_ms` is None for an offset without a readable record
+            return [hold for hold in member.held if hold.index == index and hold.written_ms and hold not in earlier_holds]
 
-        before = member.held
-        self.wait_until(f"{member.name} has got records", kept)
+        earlier_holds = member.held
+        self.wait_until(f"{member.name} has got records", new_holds)
         member.keeps = member.renews = True
-        return member, kept()[0]
+        return member, new_holds()[0]
 
     def wait_for_later_accept(self, hold: Hold) -> None:
         """Run until a later record than this one is accepted, so that the group's state has a hole."""
@@ -156,7 +161,7 @@ class ScriptedShareGroup(ScriptedTeam):
     def without_quorum(self, host: Host) -> Iterator[None]:
         """Block a broker's requests to the controllers within the `with` block, and nothing else."""
         tap = self.wires.tap  # the hook that sees every write on the simulated network
-        assert tap is not None, "the impostors listen"
+        assert tap is not None, "the impostors listen"  # the module `impostors` installs its hook in every cluster
 
         def cut(transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
             tap(transport, parts)
@@ -171,6 +176,6 @@ class ScriptedShareGroup(ScriptedTeam):
             self.wires.tap = tap
 
     def state_partition(self, index: int) -> Key:
-        """The partition whose leader is the share coordinator of a partition."""
+        """Return the internal partition that stores the share state of partition `index`. Its leader is the share coordinator."""
         key = f"{self.team.group}:{uuid_to_base64(self.team.topic_id)}:{index}"
         return self.key_of(SHARE_GROUP_STATE, partition_of(key, OFFSETS_PARTITIONS))

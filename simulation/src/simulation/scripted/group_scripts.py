@@ -31,19 +31,20 @@ def coordinator_dies_during_a_hand_over(run: ScriptedConsumerGroup) -> None:
 def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
     """Let a member send heartbeats but never give up a revoked partition, so that the rebalance timeout removes it."""
     owner = run.begin_a_hand_over()
-    wanted = owner.belief.owned - owner.assigned
+    revoked_partitions = owner.belief.owned - owner.assigned
     run.wait_until(
-        "the successor has the partition", lambda: wanted <= run.member(2).belief.owned or not wanted & owner.belief.owned
+        "the successor has the partition",
+        lambda: revoked_partitions <= run.member(2).belief.owned or not revoked_partitions & owner.belief.owned,
     )
 
 
 def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
     """Let a member give up a partition while a heartbeat is in flight, and be removed before the next one reports it."""
     owner = run.begin_a_hand_over()
-    run.let_pass(TIMEOUTS.rebalance_ms - 2 * HEARTBEAT_MS)
+    run.let_pass(TIMEOUTS.rebalance_ms - 2 * HEARTBEAT_MS)  # until shortly before the rebalance timeout
     run.wait_until(f"{owner.name} has sent a heartbeat", lambda: owner.doing == "a heartbeat")
-    owner.is_stalled = True
-    owner.belief.owned &= owner.assigned
+    owner.is_stalled = True  # suspends the member
+    owner.belief.owned &= owner.assigned  # gives up the revoked partition
     run.let_pass(2 * HEARTBEAT_MS)
     run.member(0).clings = run.member(1).clings = owner.is_stalled = False
     run.wait_for_more("refusals", lambda: run.team.occurred["UNKNOWN_MEMBER_ID"])
@@ -54,7 +55,7 @@ def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
     """Stall a member until its partition has gone to another, and then let it commit."""
     zombie = run.member(1)
     zombie.is_stalled = True
-    run.wait_until(f"{zombie.name} is superseded", lambda: zombie.belief.superseded)
+    run.wait_until(f"{zombie.name} is superseded", lambda: zombie.belief.superseded)  # another member owns its partition
     zombie.is_stalled = False
     zombie.spawn(zombie.commit_everything())
     run.wait_until_settled()
@@ -71,10 +72,10 @@ def member_dies_with_its_coordinator(run: ScriptedConsumerGroup) -> None:
 
 def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
     """Start a second process with a static member's instance id. It must wait until the first has left."""
-    first = run.member(0)
+    original = run.member(0)
     run.team.replace(0)
     run.wait_for_more("refusals", lambda: run.team.occurred["UNRELEASED_INSTANCE_ID"], 2)
-    first.leaving = True
+    original.leaving = True
     run.wait_until_settled()
 
 
@@ -112,12 +113,13 @@ def holder_dies(run: ScriptedShareGroup) -> None:
 
 def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
     """Restart the share coordinator, and then the leader while one record is held and a later one is accepted."""
-    _, hold = run.let_keep()
+    _, hold = run.let_keep()  # only to choose a partition, `hold.index`
     run.restart_leader(run.state_partition(hold.index))
     for member in run.team.members:
         member.keeps = False
     run.wait_for_more("accepted records", lambda: run.team.occurred["ACCEPT confirmed"], 10)
-    # Fetches that a restart leaves unanswered may have reached the record's delivery limit, which would hide its loss.
+    # Each fetch that the restart left unanswered may count as a delivery. With too many, the checks would excuse a lost record
+    # as having reached its delivery limit. So let these fetches expire, and below wait until at most one could count.
     run.let_pass(SERVED_WITHIN_MS)
     member, hold = run.let_keep()
     run.wait_for_later_accept(hold)
@@ -134,7 +136,7 @@ def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
     with run.without_quorum(leader):
         run.wait_for_new_leader(key, leader)
         for other in run.team.members:
-            other.brokers = tuple(host.name for host in run.others(leader))
+            other.brokers = tuple(host.name for host in run.others(leader))  # only these know the new leader
             other.routes.doubt(*key)  # drops the cached leader
         run.wait_for_delivery(hold)
         member.keeps = False

@@ -30,8 +30,7 @@ class ScriptedGrowth(ScriptedCluster):
 
     under_test: GrowingCluster
     pace = Pace(records_max=4, pause_ms_max=200, long_every=10**9)
-    # How many of the operator's requests are still being retried.
-    unanswered = 0
+    unanswered = 0  # how many of the operator's requests are still being retried
 
     def _set_up(self) -> Script:
         self.under_test.served_within_ms = SERVED_WITHIN_MS

@@ -2,7 +2,8 @@
 
 Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold.
 `run.partition` is the test topic's only partition, `run.outsider(key)` a broker without a replica of it, and `run.copied(host,
-key)` a replica's log end offset. `run.wires.part(a, b)` blocks the traffic from a to b.
+key)` a replica's log end offset. `run.wires.part(a, b)` blocks the traffic from a to b. `run.complete` runs a request once, and
+`run.retry_until_done` repeats it until it succeeds. `run.operator` is an admin client.
 """
 
 from functools import partial
@@ -11,15 +12,14 @@ from itertools import product
 from tinykraft_wire.protocol.errors import ErrorCode
 
 from simulation.disk_view import Key  # a partition: (topic id, index)
-from simulation.growing.operator import SIDES
+from simulation.growing.operator import SIDES  # "leader" and "follower", the two ends at which a copy is throttled
 from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.scripted.growing_scenario import RECORD_BYTES, ScriptedGrowth, ScriptedGrowthWithTransactions
 from simulation.scripted.scenario import TOPIC
 from simulation.transactions.worker import Moment
 from simulation.world import Host
 
-# Longer than a broker's session, and than several elections.
-AWAY_MS = 3500
+AWAY_MS = 3500  # longer than a broker's session, and than several elections
 FAILOVER_MS_MAX = 1000
 BULK, BULK_RECORDS = "bulk", 30  # the topic for measuring throttles, and its records per partition
 # The throttle in bytes per second, and the fraction by which the measured rate may differ from it.
@@ -58,7 +58,7 @@ def move_waits_for_a_dead_broker(run: ScriptedGrowth) -> None:
     key = run.partition
     followers, dead = run.followers(key), run.outsider(key)
     run.kill(dead)
-    for target in ([dead, *followers], None, [dead, *followers], followers):
+    for target in ([dead, *followers], None, [dead, *followers], followers):  # None cancels the move
         run.move(key, target)
         run.wait_for_writes()
     run.wait_until_moved(key)
@@ -117,13 +117,13 @@ def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: H
         run.move(key, [source, target])
     began_ms = run.simulation.clock.now_ms
     run.wait_until("one partition is copied", lambda: any(run.copied(target, key) == BULK_RECORDS for key in keys))
-    slowest = min(run.copied(target, key) for key in keys)
+    slower_end = min(run.copied(target, key) for key in keys)
     run.wait_until("both are copied", lambda: all(run.copied(target, key) == BULK_RECORDS for key in keys))
     rate = len(keys) * BULK_RECORDS * RECORD_BYTES * 1000 // (run.simulation.clock.now_ms - began_ms)
     if abs(rate - RATE) > TOLERANCE * RATE:
         raise broken(f"a throttle of {RATE} bytes a second let {rate} pass")
-    if slowest < BULK_RECORDS // 2:
-        raise broken(f"a throttle has starved a partition: it had {slowest} of {BULK_RECORDS} records when the other had all")
+    if slower_end < BULK_RECORDS // 2:
+        raise broken(f"a throttle has starved a partition: it had {slower_end} of {BULK_RECORDS} records when the other had all")
 
 
 def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions) -> None:
@@ -192,7 +192,7 @@ def change_of_voters_is_truncated(run: ScriptedGrowth) -> None:
     for other in others:
         run.wires.part(leader.name, other.name)
     run.append_change(run.removal_request(others[0]))
-    # The broker that has forwarded the request would repeat it at the next leader.
+    # Kill the broker that has forwarded the request, because it would repeat the request at the next leader.
     run.kill(run.simulation.hosts[run.operator.host])
     for other in others:
         run.cut_connections(leader, other)
@@ -217,11 +217,11 @@ def voter_returns_with_an_empty_disk(run: ScriptedGrowth) -> None:
 
 def nodes_crash_at_each_step_of_a_voter_change(run: ScriptedGrowth) -> None:
     """Remove and add a voter, killing it or the leader when the change is appended, and when it is committed."""
-    for is_committed, of_leader in product((False, True), repeat=2):
+    for is_committed, kills_leader in product((False, True), repeat=2):
         host = run.other_voters()[0]
         for request in (run.removal_request(host), partial(run.operator.add_voter, host)):
             run.append_change(request, until_committed=is_committed)
-            run.restart(run.controller if of_leader else host)
+            run.restart(run.controller if kills_leader else host)
             run.retry_until_done(request, ErrorCode.VOTER_NOT_FOUND, ErrorCode.DUPLICATE_VOTER)
 
 

@@ -6,10 +6,8 @@ Each script drives a running cluster (`run`) and asserts nothing: the simulation
 from simulation.calm import FORGOTTEN_MS  # after this long, earlier faults no longer justify fencing a broker
 from simulation.scripted.cluster_scenario import ScriptedCluster
 
-# Long enough for two empty fetches, after which a follower knows the high watermark, and its leader knows that.
-IDLE_MS = 1200
-# Long enough for a broker to start and register, and for late requests to be served.
-SETTLED_MS = 1000
+IDLE_MS = 1200  # long enough for two empty fetches, after which a follower knows the high watermark, and its leader knows that
+SETTLED_MS = 1000  # long enough for a broker to start and register, and for late requests to be served
 
 
 def late_fetches_reach_an_idle_partition(run: ScriptedCluster) -> None:

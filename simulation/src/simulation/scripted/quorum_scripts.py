@@ -8,8 +8,7 @@ from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, Moment  # the workers' consumer group, and points in a transaction
 
-# Several election timeouts.
-ELECTIONS_MS = 5000
+ELECTIONS_MS = 5000  # several election timeouts
 # How long transaction markers stay in the coordinators' logs: a broker session plus six seconds (ADR 0052).
 MARKER_RETENTION_MS = 9000
 

@@ -19,8 +19,7 @@ from simulation.trace import replay_command
 from simulation.world import DATA, Host
 
 WAIT_MS_MAX = 30_000
-# The topic that scripts use. Both consumer groups read it.
-TOPIC = "article-topic"
+TOPIC = "article-topic"  # the topic that scripts use. Both consumer groups read it
 
 
 class Stuck(InvariantBroken):
@@ -165,8 +164,7 @@ class ScriptedScenario(Scenario):
                 offset not in records.acknowledged and records.known.get(offset, b"").startswith(prefix) for offset in offsets
             )
 
-        # A response that has arrived may not have been handled yet.
-        self.let_pass(1)
+        self.let_pass(1)  # a response that has arrived may not have been handled yet
         self.wait_until("a record is committed, and its producer does not know", is_read_and_unanswered)
 
     @contextmanager

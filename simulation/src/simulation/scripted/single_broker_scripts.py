@@ -7,8 +7,7 @@ from simulation.disk_view import checkpoint
 from simulation.oracle import RECOVERY_POINTS
 from simulation.scripted.scenario import TOPIC, ScriptedScenario
 
-# Less than the header of a batch.
-TORN_BYTES = 40
+TORN_BYTES = 40  # less than the header of a batch
 
 
 def broker_dies_after_answering(run: ScriptedScenario) -> None:

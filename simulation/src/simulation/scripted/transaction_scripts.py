@@ -20,18 +20,18 @@ from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, OUTPUTS, TIMEOUTS, Moment
 from simulation.world import DATA
 
-# Several round trips, but less than any timeout.
-SERVED_MS = 100
+SERVED_MS = 100  # several round trips, but less than any timeout
 
 # Brokers.
 
 
 def leader_dies_with_an_unreplicated_marker(run: ScriptedTransactions) -> None:
-    """Kill a leader with a marker that readers could reach for a while, but its followers could not."""
+    """Isolate a leader with an unreplicated marker, let readers fetch from that leader for a while, and then kill it."""
     other, worker = run.application.workers
     run.stop(other, Moment.BEGUN)
     key = run.first_partition(run.stop(worker, Moment.ENDING))
-    leader, worker.stops_at = run.leader(key), None
+    leader = run.leader(key)
+    worker.stops_at = None
     run.wait_for_marker(key)
     run.isolate(leader)
     run.let_pass(TIMEOUTS.fetch_wait_ms + SERVED_MS)
@@ -46,8 +46,9 @@ def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
     run.stop(other, Moment.BEGUN)
     run.stop(worker, Moment.ENDING)
     run.let_pass(SERVED_MS)
-    key = run.state_partition(worker)
-    coordinator, worker.stops_at = run.leader(key), Moment.ENDED
+    key = run.state_partition(worker)  # the partition of `__transaction_state` that has its transactional id
+    coordinator = run.leader(key)
+    worker.stops_at = Moment.ENDED
     end = run.log(coordinator, key).end
     run.wait_until("all replicas have the decision", lambda: all(run.log(host, key).end > end for host in run.hosts))
     run.kill(coordinator)
@@ -137,16 +138,17 @@ def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
     """Delay the coordinator's verification of a late write until the leader has the abort marker of the same epoch."""
     worker, other = run.application.workers
     run.stop(other, Moment.BEGUN)
-    # A leader that is also the coordinator verifies without a connection, so its response could not be held.
+    # A leader that is also the coordinator verifies a write without a request that could be delayed. So skip transactions until
+    # one begins with a partition (`key`) that another broker leads.
     while run.leader(key := run.first_partition(run.stop(worker, Moment.BEGUN))) is run.leader(run.state_partition(worker)):
         pass
-    kept = run.application.late.kept[worker.producer.transactional_id]  # its recent requests, recorded for a replay
-    kept.clear()
-    worker.is_delayed = 1  # its next write times out, and is only recorded
+    recent_requests = run.application.late.kept[worker.producer.transactional_id]  # recorded for a replay
+    recent_requests.clear()
+    worker.is_delayed = 1  # with probability 1, its next write is not sent, but recorded, and times out
     run.stop(worker, Moment.ENDING)
     worker.is_delayed = 0
     with run.responses_held(ApiKey.ADD_PARTITIONS_TO_TXN) as is_asked:
-        run.deliver_late([sent for sent in kept if isinstance(sent.request, ProduceRequest)])
+        run.deliver_late([sent for sent in recent_requests if isinstance(sent.request, ProduceRequest)])
         run.wait_until("the leader has asked the coordinator", is_asked)
         run.let_pass(SERVED_MS)
         worker.stops_at = Moment.ENDED
@@ -159,8 +161,8 @@ def commit_arrives_again_in_the_next_transaction(run: ScriptedTransactions) -> N
     """Replay a commit of protocol version 2 when the next transaction has written to one partition."""
     worker = run.application.workers[1]
     run.stop(worker, Moment.ENDED)
-    kept = run.application.late.kept[worker.producer.transactional_id]
-    commit = [sent for sent in kept if isinstance(sent.request, EndTxnRequest)][-1]
+    recent_requests = run.application.late.kept[worker.producer.transactional_id]
+    commit = [sent for sent in recent_requests if isinstance(sent.request, EndTxnRequest)][-1]
     run.stop(worker, Moment.PARTLY_WRITTEN)
     run.deliver_late([commit])
     run.wait_for_late_requests()

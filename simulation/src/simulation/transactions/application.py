@@ -66,16 +66,13 @@ class Application(CheckedClient):
         self.context = ApplicationContext(
             self.simulation, self.oracle, self.brokers, self.topic_ids, self.history, self.late, lambda *arguments: None
         )
-        # Whether the workers share the partitions as a consumer group, and a hook that is called for each new worker.
-        self.as_group = False
-        self.on_worker: Callable[[Worker], None] = lambda worker: None
-        # The newest worker in each of the two slots, and all that were ever started.
-        self.workers: list[Worker] = []
-        self.everybody: list[Worker] = []
+        self.as_group = False  # whether the workers form a consumer group; otherwise each has a fixed partition
+        self.on_worker: Callable[[Worker], None] = lambda worker: None  # called for each new worker
+        self.workers: list[Worker] = []  # the newest worker in each of the two slots
+        self.everybody: list[Worker] = []  # all workers that were ever started; those that have ended have `left`
         self.readers: list[Reader] = []
         self.make_reader: Callable[[ApplicationContext, Place], Reader] = Reader  # a `Place` is a topic and a partition
-        # Whether a worker that has ended is replaced automatically.
-        self.is_supervised = True
+        self.is_supervised = True  # whether a worker that has ended is replaced automatically
         self.is_done = False
 
     def set_up(self) -> Script:
@@ -102,21 +99,20 @@ class Application(CheckedClient):
         return self._source
 
     def _start(self, number: int, transactional_id: str, protocol: Protocol) -> Worker:
-        worker = Worker(
-            self.context, f"worker-{len(self.everybody)}", transactional_id, protocol, None if self.as_group else number
-        )
+        fixed_partition = None if self.as_group else number
+        worker = Worker(self.context, f"worker-{len(self.everybody)}", transactional_id, protocol, fixed_partition)
         self.everybody.append(worker)
         self.on_worker(worker)
         return worker
 
     def replace(self, number: int) -> Worker:
         """Start the successor of a worker, alive or not. In a group it may have another transactional id."""
-        before = self.workers[number].producer
-        transactional_id, protocol = before.transactional_id, before.protocol
+        old_producer = self.workers[number].producer
+        transactional_id, protocol = old_producer.transactional_id, old_producer.protocol
         if self.as_group and self.rng.randrange(3) == 0:
             transactional_id = f"job-{len(self.everybody)}"
-        # Sometimes upgrade to version 2, but never downgrade: a version 2 producer would mistake the epoch that an older
-        # successor was given for the result of its own EndTxn.
+        # Sometimes upgrade to version 2, once all workers with this id have ended. Never downgrade: if a successor with the older
+        # protocol bumped the epoch, a surviving version 2 worker would mistake that bump for the result of its own EndTxn.
         if (
             self.is_supervised
             and self.rng.randrange(8) == 0
@@ -135,20 +131,19 @@ class Application(CheckedClient):
                 self.replace(number)
         self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
 
-    # Rare events: exhausted epochs, and changes of the feature level.
-
     def use_up_epochs(self, worker: Worker, *, left: int) -> None:
         """Advance a worker's producer epoch until only `left` epochs remain, unless it has an open transaction."""
         transactional_id = worker.producer.transactional_id
 
         # No request can do this, so the change is submitted directly to the coordinator's state machine.
         def decide(situation: Situation) -> Decision:
-            current, epoch = situation.settled(), LAST_CLIENT_EPOCH - left
+            current = situation.settled()  # the coordinator's state of this id; raises while a transaction is ending
+            epoch = LAST_CLIENT_EPOCH - left
             if current.state is State.ONGOING or current.producer_epoch >= epoch:
-                return Result(ResponseData())
-            return Result(
-                ResponseData(), [current.initialised(current.producer_id, epoch, -1, current.timeout_ms, situation.now_ms)]
-            )
+                return Result(ResponseData())  # an empty response, and no record to append
+            no_last_epoch = -1  # so that no request counts as the retry of this bump
+            record = current.initialised(current.producer_id, epoch, no_last_epoch, current.timeout_ms, situation.now_ms)
+            return Result(ResponseData(), [record])
 
         def submit(host: Host) -> None:
             if host.broker is not None and host.ready:
@@ -173,6 +168,7 @@ class Application(CheckedClient):
         self.spawn(self._finish())
 
     def _finish(self) -> Script:
+        """Wait until all inputs are processed, no transaction is open, the offsets are stable, and the readers have read all."""
         while (missing := self._unfinished()) is not None:
             self.doing = missing
             yield self.sleep(*RETRY_MS)

@@ -16,13 +16,10 @@ from simulation.oracle import broken  # builds the InvariantBroken error that fa
 
 # Every output and every committed offset begins with the name of its transaction.
 NAME = re.compile(rb"txn-(\d+):")
-# A topic and the index of a partition.
-Place = tuple[str, int]
+Place = tuple[str, int]  # a topic and the index of a partition
 
 
 class Identity(NamedTuple):
-    """A producer's id and epoch."""
-
     producer_id: int
     epoch: int
 
@@ -70,10 +67,10 @@ class History:
         return self.transactions[-1]
 
     def named_in(self, data: bytes) -> Transaction:  # the transaction whose name is in a record value or offset metadata
-        found = NAME.search(data)
-        if found is None:
+        name_match = NAME.search(data)
+        if name_match is None:
             raise broken(f"no transaction has written {data!r}")
-        return self.transactions[int(found[1])]
+        return self.transactions[int(name_match[1])]
 
     def identified(self, identity: Identity) -> None:
         """Record that a coordinator has given out a producer epoch, which fences all earlier ones."""
@@ -95,10 +92,10 @@ class History:
         self.occurred["transaction committed" if committed else "transaction aborted"] += 1
         for index, offsets in transaction.inputs.items() if committed else ():
             for offset in offsets:
-                first = self.processed.setdefault((index, offset), transaction)
-                if first is not transaction:
+                processor = self.processed.setdefault((index, offset), transaction)
+                if processor is not transaction:
                     raise broken(
-                        f"input {offset} of partition {index} is processed twice: by {first.name} and {transaction.name}"
+                        f"input {offset} of partition {index} is processed twice: by {processor.name} and {transaction.name}"
                     )
 
     def stored(self, value: bytes, offset: int) -> Transaction:

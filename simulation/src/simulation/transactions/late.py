@@ -18,8 +18,7 @@ from simulation.script import Client, Script  # a Script is a generator; `yield`
 from simulation.transactions.history import History, Identity  # the record of all transactions; a producer's id and epoch
 from simulation.world import Simulation
 
-# How many requests are kept per transactional id: those of its last two or three transactions.
-RETAINED_MAX = 16
+RETAINED_MAX = 16  # how many requests are kept per transactional id: those of its last two or three transactions
 OWN_EPOCHS_SINCE = 5  # from this version of EndTxn and TxnOffsetCommit on, each transaction has its own producer epoch
 
 

@@ -1,6 +1,7 @@
 """A simulated transactional Kafka producer, for the older protocol or version 2 (KIP-890). It reports its responses to `history`.
 
 Like Kafka's clients, it retries a request until the response is final. It hands its requests to `late`, which may replay them.
+`history` checks the outcomes of all transactions. An `Output` is a record to write, and its `place` is its topic and partition.
 Two failures are deliberately not simulated, because the older protocol does not withstand them in Apache Kafka either:
 - a timed-out EndTxn or TxnOffsetCommit that arrives in a later transaction of the same epoch (`fits_any_transaction`)
 - a response from a replaced coordinator, which would mistake an EndTxn for the retry of an earlier one
@@ -26,10 +27,10 @@ from tinykraft_wire.protocol.messages.txn_offset_commit import (
 )
 from tinykraft_wire.record.builder import build_batch
 
-from simulation.consumer import REJOIN
+from simulation.consumer import REJOIN  # the errors after which a member has to join its group again
 from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
-from simulation.producer import BY_ID_SINCE
-from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of
+from simulation.producer import BY_ID_SINCE  # the first Produce version with topic ids
+from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of  # Script: a generator
 from simulation.transactions.history import History, Identity, Output, Place, Transaction
 from simulation.transactions.late import LateRequests, Sent
 
@@ -124,26 +125,29 @@ class TransactionalProducer:
         topic, index = batches[0][0].place
         if self.protocol.adds:
             yield from self._add_partition(topic, index)
-        waiting = [(outputs, self._produce_request(outputs)) for outputs in batches]
-        self.has_gap, is_repeated = True, False
-        while waiting:
+        pending = [(outputs, self._produce_request(outputs)) for outputs in batches]
+        self.has_gap = True  # until all batches are acknowledged
+        is_retry = False
+        while pending:
             self._client.doing = f"to write to {topic}-{index}"
             leader = yield from self._client.leader_of(self._topic_ids[topic], index)
             if leader is not None:
-                sent = [Sent(request, self.protocol.produce, leader.host) for _, request in waiting]
-                for attempt in sent:
+                attempts = [Sent(request, self.protocol.produce, leader.host) for _, request in pending]
+                for attempt in attempts:
                     self._late.keep(self.transactional_id, attempt)
                 if delayed:
                     raise Refused(ErrorCode.REQUEST_TIMED_OUT)
                 outcomes = yield all_of(
-                    [self._client.asked(attempt.request, version_max=attempt.version, host=attempt.host) for attempt in sent]
+                    [self._client.asked(attempt.request, version_max=attempt.version, host=attempt.host) for attempt in attempts]
                 )
                 # A restarted broker knows only a producer's last batch, and reports a retry of the one before it as out of order.
-                may_be_gap = is_repeated and len(batches) > 1
-                while waiting and self._is_written(waiting[0][0], outcomes.pop(0), may_be_gap=may_be_gap):
-                    del waiting[0]
-                is_repeated = True
-            if waiting:
+                tolerates_out_of_order = is_retry and len(batches) > 1
+                for (outputs, _), outcome in zip(list(pending), outcomes, strict=True):
+                    if not self._handle_produce_response(outputs, outcome, tolerates_out_of_order=tolerates_out_of_order):
+                        break  # this batch and all later ones are sent again
+                    del pending[0]
+                is_retry = True
+            if pending:
                 self._client.routes.doubt(self._topic_ids[topic], index)  # marks the cached leader as stale
                 yield self._client.sleep(*RETRY_MS)
         self.has_gap = False
@@ -156,11 +160,11 @@ class TransactionalProducer:
             v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[index])],
         )
         yield from self._ask(
-            request, 0, lambda r: r.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+            request, version=0, code_of=lambda r: r.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
         )
 
     def _produce_request(self, outputs: Sequence[Output]) -> ProduceRequest:
-        place = outputs[0].place
+        topic_name, index = place = outputs[0].place
         sequence = self._sequences.get(place, 0)
         self._sequences[place] = sequence + len(outputs)
         for output in outputs:
@@ -173,19 +177,20 @@ class TransactionalProducer:
             base_sequence=sequence,
             transactional=True,
         )
-        topic = TopicProduceData(partition_data=[PartitionProduceData(index=place[1], records=records)])
+        topic = TopicProduceData(partition_data=[PartitionProduceData(index=index, records=records)])
         if self.protocol.produce >= BY_ID_SINCE:
-            topic.topic_id = self._topic_ids[place[0]]
+            topic.topic_id = self._topic_ids[topic_name]
         else:
-            topic.name = place[0]
+            topic.name = topic_name
         return ProduceRequest(transactional_id=self.transactional_id, acks=-1, timeout_ms=10_000, topic_data=[topic])
 
-    def _is_written(self, outputs: Sequence[Output], outcome: Any, *, may_be_gap: bool) -> bool:
+    def _handle_produce_response(self, outputs: Sequence[Output], outcome: Any, *, tolerates_out_of_order: bool) -> bool:
+        """Record the offsets of a written batch, and return True. Returns False if the batch has to be sent again."""
         if not isinstance(outcome, Response):
             return False
         response = outcome.responses[0].partition_responses[0]  # type: ignore[attr-defined]
-        also = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER} if may_be_gap else ())
-        if not self._has_succeeded("Produce", error_of(response.error_code), also):
+        also_refusals = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER} if tolerates_out_of_order else ())
+        if not self._has_succeeded("Produce", error_of(response.error_code), also_refusals):
             return False
         self._client.note(f"{outputs[0].value.decode()} is at {response.base_offset}")
         for offset, output in enumerate(outputs, response.base_offset):
@@ -195,7 +200,7 @@ class TransactionalProducer:
     def send_offsets(self, transaction: Transaction, topic: str, group: str, member_id: str, generation: int) -> Script:
         """Add the offsets after the transaction's inputs, with its name as their metadata."""
         if self.protocol.adds:
-            yield from self._ask(AddOffsetsToTxnRequest(**self._identity_fields, group_id=group), 0)
+            yield from self._ask(AddOffsetsToTxnRequest(**self._identity_fields, group_id=group), version=0)
         partitions = [
             TxnOffsetCommitRequestPartition(
                 partition_index=index, committed_offset=offsets.stop, committed_metadata=f"{transaction.name}:"
@@ -206,7 +211,7 @@ class TransactionalProducer:
         request = TxnOffsetCommitRequest(
             **self._identity_fields, group_id=group, generation_id=generation, member_id=member_id, topics=topics
         )
-        is_fenced = self._is_fenced()
+        is_fenced = self._is_fenced()  # if so before the request, the coordinator must refuse it
 
         def code_of(response: Any) -> int:
             return max(int(partition.error_code) for partition in response.topics[0].partitions)
@@ -219,13 +224,13 @@ class TransactionalProducer:
         """Commit or abort. If this raises Refused, the outcome of a commit is unknown."""
         name = self._client.name
         transaction.commit_asked = commit
-        if not commit or self._is_fenced():
+        if not commit or self._is_fenced():  # the transaction can only abort, whatever the response
             self._history.ended(transaction, committed=False, witness=f"{name}, which {'is fenced' if commit else 'aborts it'}")
         self._client.note(f"{'commits' if commit else 'aborts'} {transaction.name}")
         response = yield from self._ask(EndTxnRequest(**self._identity_fields, committed=commit), self.protocol.end_txn)
         self._history.ended(transaction, committed=commit, witness=f"the coordinator's answer to {name}")
         self._history.occurred[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
-        if not self.protocol.adds:
+        if not self.protocol.adds:  # version 2 gets a new epoch after every transaction
             self._set_identity(Identity(response.producer_id, response.producer_epoch))
 
     def _is_fenced(self) -> bool:  # whether a newer epoch was given out; the simulation knows that, a real client would not
@@ -240,7 +245,9 @@ class TransactionalProducer:
         client, what = self._client, type(request).__name__.removesuffix("Request")
         key, key_type = (self.transactional_id, TRANSACTION_KEY) if group is None else (group, GROUP_KEY)
         while True:
-            client.doing, pause_ms = what, RETRY_MS
+            client.doing = what  # reported if the run gets stuck
+            pause_ms = RETRY_MS
+            # The host is taken out of the cache, and put back only if its response shows that it is the coordinator.
             host = self._coordinators.pop(key_type, None) or (yield from client.coordinator_of(key, key_type))
             response = (yield from self._exchange(Sent(request, version, host))) if host is not None else None
             if response is not None:
@@ -256,13 +263,14 @@ class TransactionalProducer:
         client = self._client
         if sent not in self._late.kept.get(self.transactional_id, ()):
             self._late.keep(self.transactional_id, sent)
-        coordinates = client.oracle.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
+        is_coordinator = client.oracle.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
         outcome = yield client.asked(sent.request, version_max=sent.version, host=sent.host)
         if isinstance(outcome, Response):
-            is_doubtful = sent.fits_any_transaction and isinstance(sent.request, EndTxnRequest) and not coordinates
+            # Ignore a replaced coordinator's response to an EndTxn of the older protocol (see the module's docstring).
+            is_doubtful = sent.fits_any_transaction and isinstance(sent.request, EndTxnRequest) and not is_coordinator
             return None if is_doubtful else outcome
         self._history.occurred["EndTxn unanswered"] += isinstance(sent.request, EndTxnRequest)
-        if sent.fits_any_transaction:
+        if sent.fits_any_transaction:  # drop the request from the network, so that it cannot arrive in a later transaction
             client.simulation.wires.cut_connections(sent.host, client.name)
         return None
 

@@ -17,9 +17,9 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
-from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Rejoin, Timeouts
+from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Rejoin, Timeouts  # REJOIN: the errors that end a membership
 from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
-from simulation.replicas import LATEST
+from simulation.replicas import LATEST  # the name of the compacted output topic
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import History, Output, Place, Transaction
 from simulation.transactions.late import LateRequests
@@ -27,13 +27,11 @@ from simulation.transactions.producer import Protocol, Refused, TransactionalPro
 from simulation.world import Simulation
 
 INPUTS, OUTPUTS, GROUP = "inputs", "outputs", "workers"
-# The partition count of INPUTS and of OUTPUTS.
-PARTITIONS = 2
+PARTITIONS = 2  # the partition count of INPUTS and of OUTPUTS
 LATEST_KEYS = 4  # the number of distinct keys in the compacted topic LATEST
 TIMEOUTS = Timeouts(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
 REQUEST_TIMEOUT_MS = 1500
-# Each transaction draws one of these as its limit of inputs per partition.
-INPUTS_MAX = (2, 4, 100)
+INPUTS_MAX = (2, 4, 100)  # each transaction draws one of these as its limit of inputs per partition
 STANDING_MS = 10  # how often a paused worker checks whether it may continue
 
 
@@ -67,28 +65,33 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
         return None
     floors = {index: history.committed_offset(index) for index in indexes}  # the offsets known to be committed
     group = OffsetFetchRequestGroup(group_id=GROUP, topics=[OffsetFetchRequestTopics(name=INPUTS, partition_indexes=[*indexes])])
-    coordinates = client.oracle.coordinates(host, CONSUMER_OFFSETS, GROUP)
+    is_coordinator = client.oracle.coordinates(host, CONSUMER_OFFSETS, GROUP)
+    # NAMED_UNTIL is the last version that names topics. With `require_stable`, an open transaction causes a retriable error.
     response = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
     if isinstance(response, Exception):
         return None
-    found: list[Any] = [partition for topic in response.groups[0].topics for partition in topic.partitions]
-    for code in (error_of(part.error_code) for part in (response.groups[0], *found) if part.error_code):
+    partitions: list[Any] = [partition for topic in response.groups[0].topics for partition in topic.partitions]
+    if error_codes := [entry.error_code for entry in (response.groups[0], *partitions) if entry.error_code]:
+        code = error_of(error_codes[0])
         if code not in RETRIABLE:
             raise broken(f"{client.name}: OffsetFetch ended in {code.name}")
         history.occurred[code.name] += 1
         return None
-    for part in found:
-        if part.committed_offset >= 0:  # the offset's metadata names the transaction that committed it
-            history.ended(history.named_in(part.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
-        if coordinates and max(part.committed_offset, 0) < (floor := floors[part.partition_index]):
+    for entry in partitions:
+        if entry.committed_offset >= 0:  # the offset's metadata names the transaction that committed it
+            history.ended(history.named_in(entry.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
+        if is_coordinator and max(entry.committed_offset, 0) < (floor := floors[entry.partition_index]):
             raise broken(
-                f"group {GROUP} stands at {part.committed_offset} in {INPUTS}-{part.partition_index}, {floor} was committed"
+                f"group {GROUP} stands at {entry.committed_offset} in {INPUTS}-{entry.partition_index}, {floor} was committed"
             )
-    return {part.partition_index: max(part.committed_offset, 0) for part in found} if coordinates else None
+    return {entry.partition_index: max(entry.committed_offset, 0) for entry in partitions} if is_coordinator else None
 
 
 class Worker(Consumer):
-    """Processes inputs in transactions. `index` is its fixed partition, or None if it is a member of the group."""
+    """Processes inputs in transactions. `index` is its fixed partition, or None if it is a member of the group.
+
+    The base class spawns `_run`, which calls `_join` and `_consume`, and starts over when either raises `Rejoin`.
+    """
 
     def __init__(
         self, context: ApplicationContext, name: str, transactional_id: str, protocol: Protocol, index: int | None
@@ -101,7 +104,7 @@ class Worker(Consumer):
         )
         self._context = context
         self._index = index
-        self._sent_ms = 0  # when it last sent a heartbeat during a transaction
+        self._heartbeat_sent_ms = 0  # when it last sent a heartbeat during a transaction
         self.transaction: Transaction | None = None
         # Probabilities that it aborts a transaction, and that the network delays a batch beyond its timeout.
         self.aborts = self.is_delayed = 0.0
@@ -110,7 +113,7 @@ class Worker(Consumer):
         self.stands_at: Moment | None = None
 
     def spawn(self, script: Script) -> None:
-        self._script = script
+        self._script = script  # kept so that `kill` can close it
         super().spawn(script)
 
     def kill(self) -> None:
@@ -133,7 +136,7 @@ class Worker(Consumer):
             self._end(f"gives up: {why}")
 
     def _join(self) -> Script:
-        yield from super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)])
+        yield from (super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)]))
 
     def _send_heartbeat(self) -> Script:
         if self._index is None and self.simulation.clock.now_ms - self._last_heartbeat_ms >= self.timeouts.heartbeat_ms:
@@ -148,12 +151,13 @@ class Worker(Consumer):
 
     def _consume(self) -> Script:
         while True:
-            starts, inputs_max = dict(self.positions), self.rng.choice(INPUTS_MAX)
-            yield from self._fetch()
+            starts = dict(self.positions)  # the next offset to read, by topic and partition
+            inputs_max = self.rng.choice(INPUTS_MAX)
+            yield from self._fetch()  # advances `positions`; records beyond `inputs_max` are fetched again next time
             self._uncommitted.clear()  # the transaction commits the offsets, not the base class
             self.positions = {key: min(self.positions[key], start + inputs_max) for key, start in starts.items()}
             inputs = {key[1]: range(start, self.positions[key]) for key, start in starts.items() if self.positions[key] > start}
-            if inputs and not (yield from self._process(inputs)):
+            if inputs and not (yield from self._process(inputs)):  # not known to be committed: go back to the group's offsets
                 yield from self._find_positions(list(self.positions))
             yield from self._send_heartbeat()
 
@@ -183,6 +187,7 @@ class Worker(Consumer):
         return commit
 
     def _write(self, transaction: Transaction) -> Script:
+        """Write an output for each input and one record to LATEST, and then add the input offsets to the transaction."""
         outputs: dict[Place, list[Output]] = {}
         for index, offsets in transaction.inputs.items():
             for offset in offsets:
@@ -190,10 +195,10 @@ class Worker(Consumer):
                 outputs.setdefault(place, []).append(transaction.add(place, b"", f"{index}@{offset}"))
         outputs[LATEST, 0] = [transaction.add((LATEST, 0), b"k%d" % self.rng.randrange(LATEST_KEYS), LATEST)]
         for number, records in enumerate(outputs.values()):
-            if number < 2:
+            if number < 2:  # BEGUN is before the first partition, and PARTLY_WRITTEN before the second
                 yield from self._reach(Moment.PARTLY_WRITTEN if number else Moment.BEGUN)
-            cut = self.rng.randrange(len(records))  # splits the records into up to two batches
-            batches = [batch for batch in (records[:cut], records[cut:]) if batch]
+            split_at = self.rng.randrange(len(records))  # splits the records into up to two batches
+            batches = [batch for batch in (records[:split_at], records[split_at:]) if batch]
             yield from self.producer.send(batches, delayed=self.rng.random() < self.is_delayed)
         yield from self._reach(Moment.WRITTEN)
         yield from self.producer.send_offsets(transaction, INPUTS, GROUP, self.member_id, self.generation)
@@ -201,11 +206,15 @@ class Worker(Consumer):
     def _reach(self, moment: Moment) -> Script:  # reports the moment, sends a heartbeat if due, and pauses if asked to
         self._context.reached(self, moment)
         now_ms = self.simulation.clock.now_ms
-        if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.timeouts.heartbeat_ms:
-            # Kafka's consumers send heartbeats from a thread. A rebalance is noticed only after the transaction.
-            self._sent_ms = now_ms
+        if (
+            self._index is None
+            and self.coordinator is not None
+            and now_ms - self._heartbeat_sent_ms >= self.timeouts.heartbeat_ms
+        ):
+            # Kafka's consumers send heartbeats from a thread, so ignore the response. A rebalance is noticed later.
+            self._heartbeat_sent_ms = now_ms
             request = HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)
-            self.asked(request, host=self.coordinator, purpose="heartbeats")(lambda outcome: None)
+            self.asked(request, host=self.coordinator, purpose="heartbeats")(lambda outcome: None)  # starts without waiting
         while self.stops_at is moment:
             self.stands_at = moment
             yield self.sleep(STANDING_MS)

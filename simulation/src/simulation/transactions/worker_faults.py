@@ -16,8 +16,7 @@ from simulation.transactions.worker import Moment, Worker
 FAULTS = (*("worker-dies", "worker-pauses", "worker-is-replaced") * 2, "epochs-run-out", "level-changes")
 # The intervals between two faults of workers, and between two faults of brokers.
 PAUSE_MS, BROKERS_PAUSE_MS = (500, 3500), (500, 2200)
-# The time in which a worker probably reaches the moment at which it is to pause.
-REACHED_MS = (0, 1500)
+REACHED_MS = (0, 1500)  # the time in which a worker probably reaches the moment at which it is to pause
 # The probabilities of an abort, of a delayed batch, and of a replayed request at each moment.
 ABORTS, IS_DELAYED, LATE_REQUESTS = 0.15, 0.03, 0.2
 AIMED, AS_GROUP = 1 / 2, 1 / 3  # the probabilities of a timed broker fault, and of a run whose workers form a consumer group
