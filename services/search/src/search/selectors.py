@@ -3,7 +3,8 @@
 Invariant: no result is stale by more than a moment, compared with Kafka's log. Either the index had no lag just now, or the
 article and comment services have confirmed the page. Changes that still wait in their outboxes are not known here.
 
-An entry is an indexed article or comment, and its "place" is its number in the index, which sorts by creation time.
+An entry is an indexed article or comment, and its "place" is its number in the index, which sorts by creation time. LIVE names
+the index tables in use. A `Match` is a query for the index, a `Scan` is its result, and `Marked` is a text with highlights.
 """
 
 from collections.abc import Sequence
@@ -77,42 +78,45 @@ def search(
     by_stems: bool = False,
     scope: Scope = UNRESTRICTED,
 ) -> Page:
-    """Return a page of results. `filters` come from `entries.filter_terms`. `by_stems`: the previous page had `stems`.
+    """Return a page of results. `filters` are further index terms that a result must have (`entries.filter_terms`).
 
-    Raises Unavailable if the index is behind and the owning services cannot confirm the results.
+    If `typed` finds nothing, it is retried without Korean particles. `by_stems` skips to that retry, for the later pages of such
+    a search. Raises Unavailable if the index is behind and the owning services cannot confirm the results.
     """
     positions = IndexPositions(LIVE)
-    freshness, phrases = positions.freshness(), queries.parse(typed)
+    freshness = positions.freshness()
+    phrases = queries.parse(typed)
     if not phrases or (state_of(freshness) == BUILDING and not positions.has_current_shape()):
         return Page([], None, 0, False, freshness)  # No words to search for, or an index in an older format.
     match, stems = _match(phrases, filters, since, until, scope), None
-    first = Scan([]) if by_stems else ranking.newest(match)  # The newest matches, which also give the count.
-    if by_stems or (first.has_no_match and cursor is None):
-        for shorter, others in queries.fallbacks(typed):
-            phrases, match = others, _match(others, filters, since, until, scope)
-            first = ranking.newest(match)
-            if not first.has_no_match:
-                stems = shorter
+    newest = Scan([]) if by_stems else ranking.newest(match)  # At most ranking.BLOCK + 1; they also give the count.
+    if by_stems or (newest.has_no_match and cursor is None):
+        for shorter_query, shorter_phrases in queries.fallbacks(typed):
+            phrases, match = shorter_phrases, _match(shorter_phrases, filters, since, until, scope)
+            newest = ranking.newest(match)
+            if not newest.has_no_match:
+                stems = shorter_query
                 break
-    ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
-    ranked = list(islice(ordered, size + 1))  # Pairs of place and cursor. A place of None marks a scan that was cut off.
-    places = [place for place, _ in ranked[:size] if place is not None]
-    next_cursor = ranked[-1][1] if len(ranked) > len(places) else None
-    is_partial = first.resume_at is not None or any(place is None for place, _ in ranked)
+    results = ranking.by_date(match, newest, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, newest, cursor)
+    pairs = list(islice(results, size + 1))  # (place, cursor); a place of None marks a scan that was cut off.
+    places = [place for place, _ in pairs[:size] if place is not None]
+    next_cursor = pairs[-1][1] if len(pairs) > len(places) else None  # The pair beyond this page has the next page's cursor.
+    is_partial = newest.resume_at is not None or any(place is None for place, _ in pairs)
     hits = _hits(places, phrases, freshness) if places else []
     if not _is_trusted(freshness):
-        # Matches on other pages are not confirmed, and may be hidden by now.
+        # Count only this page's hits: the matches on other pages are not confirmed, and may be hidden by now.
         return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), freshness, stems, is_partial)
-    has_more = is_partial or len(first.places) > ranking.BLOCK
-    return Page(hits, next_cursor, min(len(first.places), ranking.BLOCK), has_more, freshness, stems, is_partial)
+    has_more = is_partial or len(newest.places) > ranking.BLOCK
+    return Page(hits, next_cursor, min(len(newest.places), ranking.BLOCK), has_more, freshness, stems, is_partial)
 
 
 def _match(
     phrases: Sequence[queries.Phrase], filters: Sequence[str], since: datetime | None, until: datetime | None, scope: Scope
 ) -> Match:
-    wanted = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
+    """Build the index query. The time range becomes a range of places, and `keep` drops what the reader may not read."""
+    term_lists = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
     keep = None if scope.sees_all else partial(Entries(LIVE).within, scope)
-    return Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX, keep=keep)
+    return Match(term_lists, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX, keep=keep)
 
 
 def _is_trusted(freshness: Freshness) -> bool:
@@ -120,36 +124,37 @@ def _is_trusted(freshness: Freshness) -> bool:
 
 
 def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], freshness: Freshness) -> list[Hit]:
-    found, headings = _readable(places, freshness)
-    marker, hits = Marker(phrases), []
-    for entry in found:
-        if entry.article_id in headings:
+    entries, headings = _readable(places, freshness)
+    marker, hits = Marker(phrases), []  # A `Marker` highlights the phrases in a text.
+    for entry in entries:
+        if entry.article_id in headings:  # Otherwise its article is deleted or hidden.
             title, writer_id = headings[entry.article_id]
-            shown = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
-            hits.append(Hit(entry, writer_id, shown, _excerpt(entry, marker)))
+            # A comment has no title of its own, so the title of its article gets no highlights.
+            marked_title = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
+            hits.append(Hit(entry, writer_id, marked_title, _excerpt(entry, marker)))
     return hits
 
 
 def _excerpt(entry: Entry, marker: Marker) -> Marked:
     """Return a highlighted excerpt. Quotations are shortened, unless only they have the matches."""
-    before, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
-    found = marker.excerpt(" ".join([*before, text.shown(content, shortens_quotations=True)]))
-    if found.marks or ">" not in content:  # `>` begins a quotation in Markdown.
-        return found
-    with_quotations = marker.excerpt(" ".join([*before, text.shown(content)]))
-    return with_quotations if with_quotations.marks else found
+    other_texts, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
+    excerpt = marker.excerpt(" ".join([*other_texts, text.shown(content, shortens_quotations=True)]))
+    if excerpt.marks or ">" not in content:  # `>` begins a quotation in Markdown.
+        return excerpt
+    with_quotations = marker.excerpt(" ".join([*other_texts, text.shown(content)]))
+    return with_quotations if with_quotations.marks else excerpt
 
 
 def _readable(places: Sequence[int], freshness: Freshness) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
     """Return the entries that may be shown, and the title and writer of their articles."""
     entries = Entries(LIVE)
-    found = entries.at(places)
+    candidates = entries.at(places)
     if not _is_trusted(freshness):
         from search.owners import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
 
         try:
-            return confirm(found)
+            return confirm(candidates)
         except Unavailable:
-            if state_of(freshness) != CURRENT:
+            if state_of(freshness) != CURRENT:  # An index that lags by at most BEHIND_MS is served unconfirmed.
                 raise
-    return found, entries.headings(sorted({entry.article_id for entry in found}))
+    return candidates, entries.headings(sorted({entry.article_id for entry in candidates}))

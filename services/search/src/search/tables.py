@@ -14,13 +14,14 @@ from django.db import connection
 from search.engines import STEP_PAGES, Engine, engine, run
 
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
-# The shape is the version of the index's format. Raise the 2 when you change the tables or the tokenization. A new text field of
-# posts or comments raises the sum by itself. The worker empties an index of an older shape and reads the Kafka log again.
+# The shape is the version of the index's format. Increase the 2 when you change the tables or the tokenization; a new optional
+# text field increases SHAPE automatically. The worker empties an index of an older shape and reads the Kafka log again.
 SHAPE = 2 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 # An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
 OLDEST_SHAPE = 1
 TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))  # The columns with what people wrote. Articles and comments share them.
-# Constraints are unnamed, because a name would survive renaming the table. Texts come last, so that reads can stop before them.
+# Constraints are unnamed, because a name would survive a rename and collide in the next rebuild. The long text columns come last,
+# so that reading the other columns does not load them.
 _ENTRY = f"""
     article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,
     place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, {", ".join(f"{name} text" for name in TEXTS)},
@@ -52,7 +53,7 @@ class Generation:
         return f"{self.name}_terms"
 
     @property
-    def engine(self) -> Engine:
+    def engine(self) -> Engine:  # The full-text index: FTS5 on SQLite, or GIN on PostgreSQL.
         return engine(self._terms)
 
     @property
@@ -81,10 +82,10 @@ class Generation:
         if self.entries not in connection.introspection.table_names():
             return
         batch = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
-        while connection.vendor == "sqlite" and run(batch):
-            with self.engine.writing():
+        while connection.vendor == "sqlite" and run(batch):  # Only on SQLite would dropping a full table block other writers.
+            with self.engine.writing():  # Opens a write transaction.
                 run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({batch})")  # noqa: S608 - fixed names
-        self.engine.shrink()
+        self.engine.shrink()  # Empties the table of terms in batches too.
         with self.engine.writing():
             self.drop()
 

@@ -25,23 +25,23 @@ _UNSPACED = "\u0e01-\u0e4e\u1100-\u11ff\u3005-\u3007\u3041-\u30ff\u3400-\u9fff\u
 LETTER = rf"[^\W{_UNSPACED}]"
 ALPHABETIC = rf"[^\W\d{_UNSPACED}]"
 UNSPACED = f"[{_UNSPACED}]"
-# A run with its spaces, a word, or a symbol.
+# Group 1 is a run (characters of the scripts above, with any spaces between them), 2 is another word, and 3 is a symbol.
 PIECE = re.compile(rf"({UNSPACED}++(?: ++{UNSPACED}++)*)|({LETTER}+)|([^\s,])")
-# `iphone15pro` and `10km` are several words. `s3` and a hash are one.
+# Splits `iphone15pro` and `10km` into letters, number and letters. `s3` and a hash do not match, and stay one word.
 _WORDS_AND_NUMBER = re.compile(r"([a-z]{2,})?([0-9]+)([a-z]{2,})?")
 _OTHER_COMMA = re.compile(r",(?:(?<![0-9],)|(?![0-9]{3}(?![0-9])))")  # A comma that is not a thousands separator.
-# An amount, or at least seven digits in groups, as in a phone number or a date. `3.5` and `12:30` are neither.
+# Either an amount (`1,000` or `1 000`), or at least seven digits in groups (a phone number, a date). Not `3.5` or `12:30`.
 GROUPED_NUMBER = re.compile(r"(?<!,)[0-9]{1,3}(?:,[0-9]{3}| 000)+|(?=(?: *[0-9]){7})(?<!,)[0-9]{1,12}(?: {1,3}[0-9]{2,12})+")
 GROUPS_MAX = 5  # The most groups of digits that are joined into one number.
 # The variant of a number includes up to this many terms of the token on each side, so that a phrase with the number matches.
 NEIGHBOUR_MAX = 8
 # This term stands between two variants, so that no phrase spans them. It also begins the term of a short word.
 BREAK = "|"
-# PostgreSQL allows 1 MB of distinct terms for a text, and the longest text may need half of that without its variants.
+# Variants are cut off at this size: PostgreSQL allows 1 MB of distinct terms for a text, and its own terms may need half of that.
 VARIANT_BYTES_MAX = 450_000
 # The web service's default alt texts of a picture, in each language. They are not indexed.
 _DEFAULT_DESCRIPTIONS = ("Picture", "사진")
-# The only ASCII characters in terms, besides letters and digits. All others are punctuation, or Markdown's.
+# The only ASCII characters in terms, besides letters and digits. All others count as punctuation, and become spaces.
 SYMBOLS = "#$%&+<=@"
 WORD_MAX = 64  # Longer words are truncated.
 SINGULAR_MIN = english.SINGULAR_MIN
@@ -50,16 +50,15 @@ FOLDED_MAX = 20_000  # The most characters that the table FOLDING caches.
 # Accents, Hangul's fillers, and the selectors that choose how an emoji looks.
 _IGNORED = re.compile("[\u0300-\u036f\u115f\u1160\ufe00-\ufe0f]")
 _LATIN_OR_GREEK = re.compile("[\u00c0-\u024f\u0386-\u03ce\u1e00-\u1fff]")
-# Unicode does not decompose these.
-_BASE_LETTERS = {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"}
-_HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")
+_BASE_LETTERS = {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"}  # Unicode does not decompose these.
+_HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")  # A kana and its voicing mark, which only NFKC joins.
 # The patterns below find Markdown syntax ("marks"). Every pattern is bounded, so that a text is read in linear time.
-_LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")
-_LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)
+_LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")  # Groups: the `!` of a picture, the label, the URL.
+_LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)  # The start of a heading, quotation or list item.
 _HEADING = re.compile(r"^ {0,3}#{1,6} ", re.MULTILINE)
 _CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
-_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
-# Matches only paired marks around words: not `2**10`, `J*n` or `hello~~`. Other marks separate words, like all punctuation.
+_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")  # A backslash before ASCII punctuation.
+# Group 1 is the mark (`*`, `**`, `***` or `~~`), and 2 the text between a pair of them. Not `2**10`, `J*n` or `hello~~`.
 _EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
 # Looks like Markdown, but pages show it literally: `>>> apply`, `+ extra`, `- 3,000`, `- end -`, `*^^*` and `[News](update)`.
 _NO_MARK = re.compile(
@@ -97,7 +96,7 @@ def composed(text: str) -> str:
     """Return the text in Unicode NFC, unless it has so many combining marks that this would not take linear time."""
     with suppress(TooManyMarks):
         text = nfc(text)
-    return _HALF_WIDTH_KANA.sub(lambda found: unicodedata.normalize("NFKC", found[0]), text)
+    return _HALF_WIDTH_KANA.sub(lambda match: unicodedata.normalize("NFKC", match[0]), text)
 
 
 def plain(markdown: str) -> str:
@@ -110,7 +109,7 @@ def plain(markdown: str) -> str:
 def shown(markdown: str, *, shortens_quotations: bool = False) -> str:
     """Convert Markdown to one line for an excerpt. Unlike `plain`, it keeps marks that carry meaning, such as quotations."""
     # `mask` and `masked` hide literal punctuation from the patterns, and `unmask` restores it.
-    parts = _CODE.split(_NO_MARK.sub(lambda found: masked(found[0]), mask(markdown)))
+    parts = _CODE.split(_NO_MARK.sub(lambda match: masked(match[0]), mask(markdown)))
     parts[::2] = map(_shown_prose, parts[::2])
     parts[1::2] = (code if code.startswith("```") else masked(code[1:-1]) for code in parts[1::2])
     lines = list(excerpts.lines_of("".join(parts)))
@@ -120,16 +119,16 @@ def shown(markdown: str, *, shortens_quotations: bool = False) -> str:
 
 
 def _shown_prose(markdown: str) -> str:
-    text = _ESCAPE.sub(lambda found: masked(found[1]), _HEADING.sub("", markdown))
+    text = _ESCAPE.sub(lambda escape: masked(escape[1]), _HEADING.sub("", markdown))
     text = _LINK.sub(_link_text, text)
-    return _EMPHASIS.sub(lambda found: found[0] if found[1] == "~~" else found[2], text)
+    return _EMPHASIS.sub(lambda match: match[0] if match[1] == "~~" else match[2], text)  # Strikethrough changes the meaning.
 
 
 def _link_text(link: re.Match[str]) -> str:
-    if not link[1]:  # Without a leading `!`, it is a link and not a picture.
-        # The URL of an attachment has no words worth searching.
-        return f" {link[2]} " if link[3].startswith("/files/") else f"{link[2]} ({link[3]})"
-    return " " if link[2] in _DEFAULT_DESCRIPTIONS else f" {link[2]} "
+    picture_mark, label, url = link.groups()
+    if not picture_mark:
+        return f" {label} " if url.startswith("/files/") else f"{label} ({url})"  # An attachment's URL is not worth searching.
+    return " " if label in _DEFAULT_DESCRIPTIONS else f" {label} "
 
 
 def _prose(markdown: str) -> str:
@@ -154,7 +153,7 @@ class Token(NamedTuple):
     def terms(self) -> list[str]:
         if not self.is_run:
             return [stem(self.text)]
-        run = self.text
+        run = self.text  # Its terms are the first character, each pair of neighbours, and the last character.
         return [run[0], *map(str.__add__, run, run[1:]), run[-1]] if len(run) > 1 else [run]
 
 
@@ -163,33 +162,33 @@ def stem(word: str) -> str:
 
 
 def tokenize(folded: str) -> list[Token]:
-    found: list[Token] = []
+    tokens: list[Token] = []
     for piece in PIECE.finditer(folded):
-        if piece[1]:
-            found.append(Token(piece[1].replace(" ", ""), *piece.span(), is_run=True))
+        if run := piece[1]:
+            tokens.append(Token(run.replace(" ", ""), *piece.span(), is_run=True))
         elif not piece[0].isalpha() and (parts := _WORDS_AND_NUMBER.fullmatch(folded, *piece.span())):
-            found += (Token(parts[group], *parts.span(group)) for group in (1, 2, 3) if parts[group])
+            tokens += (Token(parts[group], *parts.span(group)) for group in (1, 2, 3) if parts[group])
         else:
-            found.append(Token(piece[0], *piece.span()))
-    return found
+            tokens.append(Token(piece[0], *piece.span()))
+    return tokens
 
 
 def grouped_numbers(folded: str, tokens: Sequence[Token]) -> Iterator[tuple[int, int, Token]]:
     """Yield the start and the stop of each slice of tokens that can be read as one number, and that number."""
-    for first, token in enumerate(tokens):
+    for start, token in enumerate(tokens):
         if not token.text.isdigit():
             continue
         digits = token.text
-        for stop, last in enumerate(tokens[first + 1 : first + GROUPS_MAX], first + 2):
+        for stop, last in enumerate(tokens[start + 1 : start + GROUPS_MAX], start + 2):  # `stop` is the index after `last`.
             if not last.text.isdigit():
                 break
             digits += last.text
             if GROUPED_NUMBER.fullmatch(folded, token.start, last.end) and not folded.startswith(",", last.end):
-                yield first, stop, Token(digits, token.start, last.end)
+                yield start, stop, Token(digits, token.start, last.end)
 
 
 def short_term(syllables: str, *, is_whole: bool = False) -> str:
-    """Return the term of a short word. `is_whole` says that it is no part of a longer word."""
+    """Return the term of a short Korean word: `|책`, or `|책|` if `is_whole` says that it is no part of a longer word."""
     return BREAK + syllables + BREAK * is_whole
 
 
@@ -200,12 +199,12 @@ def _variants(folded: str, tokens: Sequence[Token]) -> Iterator[str]:
             words = folded[token.start : token.end].split()
             yield from map(short_term, korean.short_words(words))
             yield from (short_term(word[0], is_whole=True) for word in words if korean.is_monosyllable(word))
-        elif short := english.clipped(token.text):
-            yield f"{BREAK} {short}"
-    for first, stop, number in grouped_numbers(folded, tokens):
-        before = tokens[first - 1].terms[-NEIGHBOUR_MAX:] if first else []
-        after = tokens[stop].terms[:NEIGHBOUR_MAX] if stop < len(tokens) else []
-        yield " ".join([BREAK, *before, *number.terms, *after])
+        elif abbreviation := english.clipped(token.text):  # `photo` for `photography`.
+            yield f"{BREAK} {abbreviation}"
+    for start, stop, number in grouped_numbers(folded, tokens):
+        terms_before = tokens[start - 1].terms[-NEIGHBOUR_MAX:] if start else []
+        terms_after = tokens[stop].terms[:NEIGHBOUR_MAX] if stop < len(tokens) else []
+        yield " ".join([BREAK, *terms_before, *number.terms, *terms_after])
 
 
 def terms(folded: str) -> list[str]:

@@ -36,12 +36,10 @@ class NotAdmitted(FieldForbidden):
 
 
 def mode() -> str:
-    """Return the sign-up mode, one of MODES."""
     return SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
 
 
 def set_mode(chosen: str) -> None:
-    """Set the sign-up mode. Raises BadInput if it is not one of MODES."""
     if chosen not in MODES:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
@@ -88,8 +86,7 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
         raise BadInput("uses", "an invitation for staff is for one person; make one for each")
     if len(note) > NOTE_MAX:
         raise BadInput("note", f"at most {NOTE_MAX} characters are allowed")
-    # A shell may pass bytes that are not valid UTF-8.
-    note = note.encode(errors="replace").decode()
+    note = note.encode(errors="replace").decode()  # A shell may pass bytes that are not valid UTF-8.
     code, end = secrets.token_hex(CODE_BYTES), now() + timedelta(days=days)
     with unit_of_work():
         if unused().count() >= INVITATIONS_MAX:

@@ -49,24 +49,24 @@ class LogIn:
 
     def succeeded(self) -> None:
         """Take this attempt off all counters, and reset the counter of this name and network."""
-        mine, *others = self.subjects
-        Attempts.objects.filter(subject=mine).update(count=0)
+        name_and_network, *others = self.subjects
+        Attempts.objects.filter(subject=name_and_network).update(count=0)
         for subject in others:
             Attempts.objects.filter(subject=subject, count__gt=0).update(count=F("count") - 1)
 
 
 def begin_log_in(name: str, address: str) -> LogIn:
     """Count a log-in attempt. Raises TooMany if a limit is reached."""
-    network, who = _network(address), _digest(fold(name))
-    limits = {f"{who} {network}": PER_NAME_AND_NETWORK, f"name:{who}": PER_NAME, f"network:{network}": PER_NETWORK}
+    network, name_hash = _network(address), _digest(fold(name))
+    limits = {f"{name_hash} {network}": PER_NAME_AND_NETWORK, f"name:{name_hash}": PER_NAME, f"network:{network}": PER_NETWORK}
     _count(limits, LOG_IN_WINDOW)
     return LogIn(tuple(limits))
 
 
 def forget(name: str) -> None:
     """Delete the counters of failed log-ins for this name."""
-    who = _digest(fold(name))
-    Attempts.objects.filter(Q(subject=f"name:{who}") | Q(subject__startswith=f"{who} ")).delete()
+    name_hash = _digest(fold(name))
+    Attempts.objects.filter(Q(subject=f"name:{name_hash}") | Q(subject__startswith=f"{name_hash} ")).delete()
 
 
 def count_reset_request(address: str) -> None:
@@ -83,7 +83,7 @@ def count_download(user: User) -> None:
 
 
 def count_picture(user: User) -> None:
-    """Rejected pictures count too, because decoding them costs the same."""
+    """Count an uploaded picture. Rejected ones count too, because decoding them costs the same."""
     _count({f"picture:{user.id}": PICTURES_PER_ACCOUNT}, HOUR)
 
 
@@ -106,13 +106,13 @@ def _count(limits: dict[str, int], window: timedelta) -> None:
     for subject, limit in limits.items():
         rows = Attempts.objects.filter(subject=subject)
         Attempts.objects.get_or_create(subject=subject, defaults={"count": 0, "ends_at": time + window})
-        # A window that ends too late began before the clock was set back, and would lock people out for that long.
+        # Start a new window if the old one has ended, or ends implausibly late because the clock was set back.
         rows.filter(Q(ends_at__lte=time) | Q(ends_at__gt=time + window + CLOCK_SKEW)).update(count=0, ends_at=time + window)
         is_counted = rows.filter(count__lt=limit).update(count=F("count") + 1)
-        # If there is no row, it had expired and the sweeper has just deleted it.
-        full = None if is_counted else rows.first()
-        if full is not None:
-            raise TooMany(max(1, math.ceil((full.ends_at - time).total_seconds())))
+        # If there is no row, it had expired and the background clean-up has just deleted it. The attempt is then allowed.
+        full_counter = None if is_counted else rows.first()
+        if full_counter is not None:
+            raise TooMany(max(1, math.ceil((full_counter.ends_at - time).total_seconds())))
 
 
 def _digest(text: str) -> str:
@@ -123,9 +123,9 @@ def _digest(text: str) -> str:
 def _network(address: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
     """Return the IPv4 address or the IPv6 /64 as a network. Visitors without a valid address share one."""
     try:
-        found = ipaddress.ip_address(address)
+        ip = ipaddress.ip_address(address)
     except ValueError:
         return ipaddress.ip_network("0.0.0.0")
-    if isinstance(found, ipaddress.IPv6Address) and found.ipv4_mapped is None:
-        return ipaddress.ip_network((found, IPV6_PREFIX), strict=False)
-    return ipaddress.ip_network(getattr(found, "ipv4_mapped", found))
+    if isinstance(ip, ipaddress.IPv6Address) and ip.ipv4_mapped is None:
+        return ipaddress.ip_network((ip, IPV6_PREFIX), strict=False)
+    return ipaddress.ip_network(getattr(ip, "ipv4_mapped", ip))  # `::ffff:1.2.3.4` counts as `1.2.3.4`.

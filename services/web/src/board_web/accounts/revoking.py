@@ -34,8 +34,7 @@ def revoke_tokens(user: User) -> None:
             return
         user.refresh_from_db(fields=["token_generation"])
         Revocation.objects.update_or_create(user_id=user.id, defaults={"generation": user.token_generation, "revoked_at": now()})
-        # If this fails, the worker publishes the list later.
-        transaction.on_commit(_announce_at_once, robust=True)
+        transaction.on_commit(_announce_at_once, robust=True)  # If this fails, the worker publishes the list later.
 
 
 def generation_of(user_id: int) -> int:

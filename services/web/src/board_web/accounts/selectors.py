@@ -14,8 +14,7 @@ from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, sk
 
 LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
 KNOWN_MAX = 10_000  # The size of each cache.
-# A process may show a name for this long after another process has deleted it.
-KNOWN_SECONDS = 2.0
+KNOWN_SECONDS = 2.0  # The lifetime of cache entries, and so how long a name may still show after another process has deleted it.
 
 
 class Person(NamedTuple):
@@ -23,12 +22,11 @@ class Person(NamedTuple):
 
     name: str | None
     is_staff: bool = False
-    # Empty without a picture, and while the account is suspended or waiting.
-    picture_hash: str = ""
+    picture_hash: str = ""  # Empty without a picture, and while the account is suspended or waiting.
 
 
-_known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)
-_mentioned = TTLCache[str, str | None](KNOWN_MAX, KNOWN_SECONDS)
+_known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)  # By user id.
+_mentioned = TTLCache[str, str | None](KNOWN_MAX, KNOWN_SECONDS)  # The word after an `@` -> the member's name.
 _lock = threading.Lock()
 
 
@@ -60,36 +58,37 @@ def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
 
 def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
     """Return what pages show of these people, in one query at most."""
-    wanted = set(user_ids)
+    ids = set(user_ids)
     with _lock, _known.timer:  # The timer freezes the cache's clock, so no entry expires between the test and the read.
-        names = {user_id: _known[user_id] for user_id in wanted if user_id in _known}
-    if missing := wanted - names.keys():
-        found = dict.fromkeys(missing, Person(None))
-        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT), Value(False), Value(""))
-        picture = Case(When(is_active(), then="profile__picture_hash"))
-        rows = User.objects.filter(id__in=missing).values_list("id", "name", "is_staff", picture).union(left, all=True)
-        found |= {user_id: Person(name, is_staff, picture_hash or "") for user_id, name, is_staff, picture_hash in rows}
+        people = {user_id: _known[user_id] for user_id in ids if user_id in _known}
+    if new_ids := ids - people.keys():
+        new_people = dict.fromkeys(new_ids, Person(None))
+        # Deleted accounts get constant columns (name, is_staff, picture), so that one UNION reads both tables.
+        departures = Departure.objects.filter(user_id__in=new_ids).values_list("user_id", Value(LEFT), Value(False), Value(""))
+        picture = Case(When(is_active(), then="profile__picture_hash"))  # NULL for an inactive account.
+        rows = User.objects.filter(id__in=new_ids).values_list("id", "name", "is_staff", picture).union(departures, all=True)
+        new_people |= {user_id: Person(name, is_staff, picture_hash or "") for user_id, name, is_staff, picture_hash in rows}
         with _lock:
-            _known.update(found)
-        names |= found
-    return names
+            _known.update(new_people)
+        people |= new_people
+    return people
 
 
 def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
     """Map each word after an `@` to the name of the mentioned member, or to None, in at most one query."""
-    wanted = set(words)
+    word_set = set(words)
     with _lock, _mentioned.timer:
-        meant = {word: _mentioned[word] for word in wanted if word in _mentioned}
+        name_by_word = {word: _mentioned[word] for word in word_set if word in _mentioned}
     # A word may be a name with a suffix attached, so `names_in` lists the names that it could mean. The first that exists wins.
-    if missing := {word: mentions.names_in(mentions.fold(word)) for word in wanted - meant.keys()}:
-        users = User.objects.filter(folded_name__in={name for names in missing.values() for name in names})
+    if candidates := {word: mentions.names_in(mentions.fold(word)) for word in word_set - name_by_word.keys()}:
+        users = User.objects.filter(folded_name__in={name for names in candidates.values() for name in names})
         rows = users.values_list("folded_name", "name", "is_waiting")
-        shown = {folded: None if is_waiting else name for folded, name, is_waiting in rows}
-        found = {word: next((shown[name] for name in names if name in shown), None) for word, names in missing.items()}
+        members = {folded: None if is_waiting else name for folded, name, is_waiting in rows}  # No mention until approved.
+        new_names = {word: next((members[name] for name in names if name in members), None) for word, names in candidates.items()}
         with _lock:
-            _mentioned.update(found)
-        meant |= found
-    return meant
+            _mentioned.update(new_names)
+        name_by_word |= new_names
+    return name_by_word
 
 
 def forget_names() -> None:

@@ -1,4 +1,8 @@
-"""The business logic of accounts, independent of HTTP: signing up, logging in, and changing passwords and addresses."""
+"""The business logic of accounts, independent of HTTP: signing up, logging in, and changing passwords and addresses.
+
+`admission` is the sign-up policy, `standing` changes staff rights and suspensions, and `unit_of_work` is a transaction in which
+`publish` adds Kafka events to the outbox. `fold`, `skeleton` and `plain` are a name's keys without case, look-alikes and accents.
+"""
 
 import logging
 from contextlib import suppress
@@ -47,13 +51,13 @@ def check_new_name(name: str) -> None:
 
 def _require_free_name(name: str) -> str:
     """Return the normalized name. Raises BadInput if it is invalid, taken, or looks like a name that is taken."""
-    shown = parse_name(name)
-    if User.objects.filter(folded_name=fold(shown)).exists():
-        raise _taken(shown)
-    for similar in selectors.names_near(shown):
-        if look_alike(shown, similar):
-            raise FieldConflict("name", f"{shown} looks like {similar}, which is taken", "name_similar")
-    return shown
+    display_name = parse_name(name)
+    if User.objects.filter(folded_name=fold(display_name)).exists():
+        raise _taken(display_name)
+    for other_name in selectors.names_near(display_name):
+        if look_alike(display_name, other_name):
+            raise FieldConflict("name", f"{display_name} looks like {other_name}, which is taken", "name_similar")
+    return display_name
 
 
 def sign_up(
@@ -64,12 +68,12 @@ def sign_up(
     Raises admission.NotAdmitted if the visitor may not sign up, BadInput for a bad name, ValidationError for a weak password, and
     limits.TooMany at a rate limit.
     """
-    invited = admission.admit(invitation)
+    valid_invitation = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
-    makes_staff = invited is not None and invited.makes_staff
+    makes_staff = valid_invitation is not None and valid_invitation.makes_staff
     is_waiting = admission.needs_approval() and not makes_staff
-    user = account_create(name=name, password=password, invitation=invited, email=email, is_waiting=is_waiting)
+    user = account_create(name=name, password=password, invitation=valid_invitation, email=email, is_waiting=is_waiting)
     if makes_staff:
         standing.set_staff(user, True, by=None)
     elif first_is_staff:
@@ -104,10 +108,11 @@ def account_create(
 
     Raises BadInput for a bad name, ValidationError for a weak password, and set_up.InvalidLink if `set_up_digest` is not valid.
     """
-    shown = _require_free_name(name)
-    user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
-    user.plain_name = plain(shown)
-    user.email, user.is_waiting, user.invitation_note = email, is_waiting, invitation.note if invitation else ""
+    name = _require_free_name(name)
+    user = User(id=next_id(), name=name, folded_name=fold(name), skeleton=skeleton(name), is_staff=is_staff, created_at=now())
+    user.plain_name = plain(name)
+    user.email, user.is_waiting = email, is_waiting
+    user.invitation_note = invitation.note if invitation else ""
     if password is not None:
         check_password_rules(password, user)
     user.set_password(password)
@@ -120,8 +125,8 @@ def account_create(
             user.save(force_insert=True)
             publish(events.created(user), time=user.created_at)
     except IntegrityError as error:
-        raise _taken(shown) from error
-    selectors.forget_names()
+        raise _taken(name) from error
+    selectors.forget_names()  # Clears this process's cache of names.
     return user
 
 
@@ -142,13 +147,14 @@ def log_in(*, name: str, password: str, address: str) -> User:
     Raises WrongPassword or one of its subclasses if the log-in is refused, and limits.TooMany at a rate limit.
     """
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
+    owner_names = owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL]
     refusal: Exception = WrongPassword()
     # The rate limit counts by account name, so an attacker gains no guesses by using the e-mail address or another spelling.
-    for account_name in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [_account_name(name)]:
+    for account_name in owner_names or [_account_name(name)]:
         try:
             if (user := _authenticate(account_name, password, address)) is not None:
                 return user
-        except limits.TooMany as error:
+        except limits.TooMany as error:  # Another account with this address may still accept the password.
             refusal = error
     raise refusal
 
@@ -157,8 +163,8 @@ def _account_name(typed: str) -> str:
     """Return `typed` if it names an account, or else the only similar name. If there is none or several, return `typed`."""
     if selectors.user_by_name(typed) is not None:
         return typed
-    similar = selectors.names_near(typed)
-    return similar[0] if len(similar) == 1 else typed
+    similar_names = selectors.names_near(typed)
+    return similar_names[0] if len(similar_names) == 1 else typed
 
 
 def _authenticate(name: str, password: str, address: str) -> User | None:
@@ -215,8 +221,7 @@ def sample_account_ensure(*, name: str, is_staff: bool) -> User:
     for spelling in (name, *(f"{name}_{number}" for number in range(2, SAMPLE_NAMES_MAX + 1))):
         user = User.objects.filter(folded_name=fold(spelling)).first()
         if user is None or not user.has_usable_password():
-            # A member's name may look like this spelling.
-            with suppress(FieldConflict):
+            with suppress(FieldConflict):  # A member's name looks like this spelling, so try the next one.
                 return account_ensure(name=spelling, is_staff=is_staff)
     raise FieldConflict("name", f"members have this name, and all up to {name}_{SAMPLE_NAMES_MAX}", "name_taken")
 

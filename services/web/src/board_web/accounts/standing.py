@@ -35,7 +35,7 @@ __all__ = [
     "suspend",
     "unsuspend",
 ]
-# Both signals carry `user`. `applied` follows a sign-up that needs approval; `approved` is sent inside the transaction.
+# Both signals carry `user`. `applied` follows a sign-up that needs approval. `approved` is sent in the approval's transaction.
 applied, approved = Signal(), Signal()
 
 
@@ -73,7 +73,6 @@ def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
 
 
 def approve(user: User, *, by: User | None) -> None:
-    """Approve an account that is waiting."""
     decision = draft("approve", user, by, "")
     with deciding(user, by):
         if user.is_waiting:
@@ -115,14 +114,15 @@ def deciding(user: User, by: User | None) -> Iterator[bool]:
     That protection does not bind the operator. All staff rows are locked, so two members of staff cannot remove each other.
     """
     with unit_of_work():
-        locked = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))
-        if user not in locked:
+        accounts = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))
+        if user not in accounts:
             raise NotFound(f"account not found: {user.id}")
-        staff = [account for account in locked if account.is_staff and account.is_active]
+        staff = [account for account in accounts if account.is_staff and account.is_active]
         if by is not None and by not in staff:
             raise PermissionDenied("only staff may decide about accounts")
         user.refresh_from_db()
-        yield by is not None and [account for account in staff if account.has_usable_password()] == [user]
+        staff_with_password = [account for account in staff if account.has_usable_password()]
+        yield by is not None and staff_with_password == [user]
 
 
 def _let_in(user: User) -> None:

@@ -7,7 +7,7 @@ import re
 from functools import cache
 
 _HANGUL = re.compile("[가-힣\u1100-\u11ff]")
-# The table of Unicode 15 has the Cyrillic palochka as an i, although fonts draw it as an l.
+# Overrides Unicode 15, which lists the Cyrillic palochka as a look-alike of i, although fonts draw it as an l.
 _CORRECTIONS = {"\N{CYRILLIC SMALL LETTER PALOCHKA}": "l"}
 
 
@@ -29,18 +29,20 @@ def prototype_of(character: str) -> str:
 
 @cache
 def _prototypes() -> dict[str, str]:
+    """Map each confusable character to its prototype, the representative of its group of look-alikes."""
     from confusable_homoglyphs.utils import load  # noqa: PLC0415 - it imports urllib.request
 
-    # The library lists each pair in both directions, and puts direction marks around right-to-left characters.
+    # Strip the direction marks (U+200E) that the library puts around right-to-left characters.
     table = {
         source.strip("\u200e"): [entry["c"].strip("\u200e") for entry in entries]
         for source, entries in load("confusables.json").items()
     }
     prototypes = {}
     for source, (target, *others) in table.items():
-        # Only a prototype has several partners. In an isolated pair, the longer string, or else the lower, is the prototype.
-        is_prototype = others or (len(table.get(target, ())) == 1 and (-len(source), source) < (-len(target), target))
+        # The library lists each pair in both directions, so work out which side is the prototype. Only a prototype has several
+        # partners. If two strings have only each other, it is the longer one, or else the one with the lower code point.
+        is_isolated_pair = len(table.get(target, ())) == 1
+        is_prototype = bool(others) or (is_isolated_pair and (-len(source), source) < (-len(target), target))
         if len(source) == 1 and not is_prototype:
-            # The table maps every m to rn, which `names.skeleton` does not.
-            prototypes[source] = target.replace("rn", "m")
+            prototypes[source] = target.replace("rn", "m")  # Unicode's prototype of m is rn, but here ASCII stands for itself.
     return prototypes | _CORRECTIONS

@@ -31,12 +31,11 @@ class PageCache:
 
     def __init__(self) -> None:
         self._version: int | None = None
-        # Maps a cache key to its expiry time and the page.
-        self._lists: dict[Any, tuple[float, bytes]] = {}
+        self._lists: dict[Any, tuple[float, bytes]] = {}  # Maps a cache key to its expiry time and the page.
 
     def find(self, key: Any, news: int) -> bytes | None:
-        until, page = self._lists.get(key, (0.0, None))
-        return page if news == self._version and time.monotonic() < until else None
+        expires_at, page = self._lists.get(key, (0.0, None))
+        return page if news == self._version and time.monotonic() < expires_at else None
 
     def put(self, key: Any, news: int, page: bytes) -> None:
         if news != self._version or len(self._lists) >= LISTS_MAX:
@@ -65,10 +64,10 @@ def cached_for_guests(view: View) -> View:
         key = cache_key(request)
         page = _cache.find(key, version)
         if page is None:
-            made = view(request, *args, **kwargs)
-            if made.status_code == 200:
-                _cache.put(key, version, made.content)
-            return made
+            response = view(request, *args, **kwargs)
+            if response.status_code == 200:
+                _cache.put(key, version, response.content)
+            return response
         response = HttpResponse(page)
         patch_vary_headers(response, ["Cookie"])
         return response

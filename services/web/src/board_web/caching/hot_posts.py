@@ -20,7 +20,7 @@ from board_web.clients.schemas import Article, ThreadPage
 
 # Shorter than a marker lasts (`changes.NOTED_SECONDS`), so that no entry outlives the marker of a change.
 TTL_SECONDS = 1.0
-# Posts with fewer views within TTL_SECONDS are not cached: they cost little, and show an outage at once.
+# Posts with fewer views within TTL_SECONDS are not cached: they cost little, and a cache would hide a service's outage.
 HOT_VIEWS = 5
 PAGES_MAX = 16
 
@@ -29,7 +29,7 @@ PAGES_MAX = 16
 class _Page:
     """The cache entry of a page for one TTL_SECONDS. `responses` holds the post (article) and its comments."""
 
-    until: float
+    until: float  # When the entry expires, on the monotonic clock.
     is_hot: bool  # Whether the previous period had HOT_VIEWS, so that caching starts with the first view.
     views: int = 0
     responses: tuple[Article, ThreadPage] | None = None
@@ -45,7 +45,7 @@ class PageView:
     """One view of a post's page, with access to its cache entry. Create it before any request to a service."""
 
     def __init__(self, article_id: int, cursor: str | None, *, is_staff: bool = False) -> None:
-        key = article_id, cursor, reader.scope().cache_key, is_staff
+        key = article_id, cursor, reader.scope().cache_key, is_staff  # The scope is the set of boards that the reader may read.
         with _lock:
             page, now = _pages.get(key), time.monotonic()
             if page is None or now >= page.until:
@@ -63,8 +63,10 @@ class PageView:
         article = self._responses[0]
         if user is None:
             return article | {"liked": None}
-        known = like_cache.find(user.id, int(article["id"]))  # (like_version, liked), or None.
-        return article | {"liked": known[1]} if known is not None and known[0] == article["like_version"] else None
+        if (cached_like := like_cache.find(user.id, int(article["id"]))) is None:
+            return None
+        like_version, liked = cached_like  # Valid until the next like or unlike of the post changes the version.
+        return article | {"liked": liked} if like_version == article["like_version"] else None
 
     def comments(self) -> ThreadPage | None:
         """Return a copy of the cached comments, or None if they must be fetched."""
@@ -72,11 +74,11 @@ class PageView:
 
     def share(self, article: Article, comments: ThreadPage, user: User | None) -> None:
         """Cache the services' responses if other readers may see them. Call it before anything is added to them."""
-        # A post without `event` was not built from Kafka events by the read-view service, but fetched from the article service.
+        # Cache only posts from the read-view service, which serves copies built from Kafka events. Only those have `event`.
         if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
-        # The post may be hidden although a lagging read-view still serves it. The comment service then refuses everybody but
-        # staff and the author, and only that refusal keeps others out. So do not share these users' responses with others.
+        # While read-view lags, it still serves a post that was just hidden. Other readers are then stopped only by the comment
+        # service, which still answers staff and the author. So cache their responses only in an entry for staff (`_is_staff`).
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]) and not self._is_staff:
             return
         if not any(text.get("hidden_reason") for text in (article, *comments["items"])):
@@ -89,7 +91,8 @@ class PageView:
         cached = self._page.for_guests
         if cached is None or cached[0] != made_of:
             cached = self._page.for_guests = made_of, render().content
-        return HttpResponse(cached[1])
+        _, html = cached
+        return HttpResponse(html)
 
 
 def _copy(comments: ThreadPage) -> ThreadPage:

@@ -2,7 +2,7 @@
 
 Most functions send one request and return the service's JSON. They raise Refused for a 4xx response, and Unavailable if the
 service is down. `user` is on whose behalf the request is sent, by default the current visitor (`reader.py`). "read-view" is the
-service that builds lists and counts from events.
+service that builds lists and counts from events. `reader.scope()` says which boards the visitor may read.
 """
 
 import json
@@ -46,7 +46,7 @@ SHORT_VIEW = {"view": "short"}  # Lists show excerpts, so they do not request wh
 NEWEST = "new"  # The default sort order.
 BOARDS_SECONDS = 60.0  # How long the list of boards is cached.
 BOARDS_RETRY_SECONDS = 2.0
-# The slugs of the boards that failure drills and load tests write to. Menus do not list them.
+# The slugs of the boards that drills (failure experiments) and load tests write to. Menus do not list them.
 MACHINES = ("drills", "load")
 
 
@@ -57,8 +57,8 @@ def popular(day: date | None = None) -> list[PopularArticle]:
 
 
 def search(query: Json) -> SearchPage:
-    found: SearchPage = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
-    return found
+    page: SearchPage = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
+    return page
 
 
 def _from_read_view(question: Callable[[], T], instead: Callable[[], T]) -> T:
@@ -81,8 +81,8 @@ def articles(
     def newest() -> ArticlePage:
         if cursor is not None or page not in (None, 1):
             raise Unavailable("further pages need read-view")
-        found: ArticlePage = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
-        items = [item | {"event": None, "comment_count": 0} for item in found["items"]]
+        body: ArticlePage = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
+        items = [item | {"event": None, "comment_count": 0} for item in body["items"]]
         return {"items": items, "next_cursor": None, "total": len(items), "sort": NEWEST, "lag_ms": 0}
 
     return _from_read_view(lambda: _listed(query | {"sort": sort, "page": page, "cursor": cursor}), newest)
@@ -98,8 +98,8 @@ def _listed(query: Json, path: str = "articles") -> ArticlePage:
 
 def article_cursors(every: int) -> list[str]:
     """Return the cursors that divide all posts into parts of `every` posts. The newest part needs no cursor."""
-    found: list[str] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/cursors", query={"every": every}).body["items"]
-    return found
+    cursors: list[str] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/cursors", query={"every": every}).body["items"]
+    return cursors
 
 
 def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> ArticlePage:
@@ -110,9 +110,9 @@ def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Articl
 def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Article]:
     """Return the hidden posts among an author's `among` newest ones. Only that author and staff may call this."""
     url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
-    written = ask("GET", url, user=user, query={"page_size": among}).body["items"]
-    # That route also serves the data export, so it includes the boards that the writer may no longer read.
-    return [post for post in written if post["hidden_reason"] and reader.scope().may_read_board(post["board_id"])]
+    posts = ask("GET", url, user=user, query={"page_size": among}).body["items"]
+    # That route also serves the data export, so it includes boards that the writer may no longer read. Filter those out.
+    return [post for post in posts if post["hidden_reason"] and reader.scope().may_read_board(post["board_id"])]
 
 
 def articles_by_id(article_ids: list[str]) -> list[Article]:
@@ -137,8 +137,8 @@ def comment_states(comment_ids: list[str], user: User | None = None) -> list[Com
 
 def outbox(service_url: str, key: int | None = None) -> Outbox:
     """Return the state of a service's outbox, its table of events for Kafka. `key` adds the latest events of that key."""
-    found: Outbox = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
-    return found
+    state: Outbox = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
+    return state
 
 
 def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int) -> None:
@@ -150,7 +150,7 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
 def article(
     article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None
 ) -> Article:
-    """Return a whole post, with `liked` for a user. `at_least` and `moderation_at_least` are minimum versions."""
+    """Return a whole post, with `liked` for a user. The `at_least` arguments are minimum versions, for read-your-writes."""
     query = {"at_least": at_least, "moderation_at_least": moderation_at_least}
 
     def source() -> Article:
@@ -161,38 +161,39 @@ def article(
     except Refused as refusal:
         if refusal.status != HTTPStatus.GONE and (user is None or refusal.status != HTTPStatus.NOT_FOUND):
             raise
-        # read-view treats a hidden post as deleted. The article service shows it to its author and staff, and gives others 403.
+        # read-view answers 410 or 404 for a hidden post too. So ask the article service, which shows it to its author and staff.
         try:
             return source()
         except (Refused, Unavailable) as error:
-            if isinstance(error, Refused) and error.status == HTTPStatus.FORBIDDEN:
+            if isinstance(error, Refused) and error.status == HTTPStatus.FORBIDDEN:  # The post is hidden from this reader.
                 raise
         raise  # read-view's original refusal.
 
 
 def _projected(article_id: int, user: User | None, query: Json) -> Article:
     """Fetch a post from read-view. If the cached (like_version, liked) is still current, read-view skips looking up `liked`."""
-    known = like_cache.find(user.id, article_id) if user is not None else None
+    cached_like = like_cache.find(user.id, article_id) if user is not None else None
+    like_version, liked = cached_like or (None, None)
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
-    found: Article = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
-    if user is not None and found["liked"] is not None:
-        like_cache.put(user.id, article_id, found)
-    elif known is not None and known[0] == found["like_version"]:
-        found["liked"] = known[1]
-    return found
+    post: Article = ask("GET", url, user=user, query=query | {"liked_known_at": like_version}).body
+    if user is not None and post["liked"] is not None:
+        like_cache.put(user.id, article_id, post)
+    elif cached_like is not None and like_version == post["like_version"]:
+        post["liked"] = liked
+    return post
 
 
 def article_source(article_id: int, user: User | None) -> Article:
     """Fetch a post from the article service, the source of truth. Only its author and staff get a hidden one."""
-    found: Article = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user).body
-    return found
+    post: Article = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user).body
+    return post
 
 
 def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: str) -> Article:
     """Create a post. `key` is the form's idempotency key, and `optional_texts` are a post's further text fields."""
     body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
-    written: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
-    return written
+    post: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
+    return post
 
 
 def _write_once(url: str, user: User, body: Json, key: str) -> Any:
@@ -204,8 +205,8 @@ def _write_once(url: str, user: User, body: Json, key: str) -> Any:
 def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None, **optional_texts: str) -> Article:
     """Edit a post. Raises Refused with 409 if `version` is no longer current."""
     body = {"title": title, "content": content, **optional_texts} | ({} if version is None else {"version": version})
-    found: Article = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
-    return found
+    post: Article = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
+    return post
 
 
 def article_delete(user: User, article_id: int, reason: str = "") -> None:
@@ -220,9 +221,9 @@ def article_empty(user: User, article_id: int) -> None:
 
 def like(user: User, article_id: int, *, liked: bool) -> Likes:
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
-    found: Likes = ask("PUT" if liked else "DELETE", url, user=user).body
-    like_cache.put(user.id, article_id, found)
-    return found
+    likes: Likes = ask("PUT" if liked else "DELETE", url, user=user).body
+    like_cache.put(user.id, article_id, likes)
+    return likes
 
 
 def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> ThreadPage:
@@ -234,22 +235,23 @@ def comments(article_id: int, *, page_size: int, cursor: str | None, user: User 
 def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> CommentPage:
     """Return a page of one author's visible comments, newest first."""
     url = f"{settings.COMMENT_URL}/v1/writers/{writer_id}/comments"
-    found: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
-    # With their tokens, the writer and staff get hidden ones too.
-    found["items"] = [comment for comment in found["items"] if not comment.get("hidden_reason")]
-    return found
+    page: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
+    # The service also returns hidden comments to their writer and to staff, so filter those out.
+    page["items"] = [comment for comment in page["items"] if not comment.get("hidden_reason")]
+    return page
 
 
 def last_comment_id(article_id: int, user: User | None) -> str | None:
-    found: str | None = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/last-comment", user=user).body["comment_id"]
-    return found
+    url = f"{settings.COMMENT_URL}/v1/articles/{article_id}/last-comment"
+    comment_id: str | None = ask("GET", url, user=user).body["comment_id"]
+    return comment_id
 
 
 def comment_counts_since(since: dict[str, str], user: User) -> NewCommentCounts:
     """Count each user's comments on up to 100 posts. `since` maps each post's id to the time from which to count."""
     query = {"since": ",".join(f"{article_id}-{_milliseconds(at)}" for article_id, at in since.items())}
-    found: NewCommentCounts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
-    return found
+    counts: NewCommentCounts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
+    return counts
 
 
 def _milliseconds(at: str) -> int:
@@ -259,29 +261,28 @@ def _milliseconds(at: str) -> int:
 def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> FirstComment:
     """Find the first comment after `cursor`, in thread order, that another user wrote after `since`."""
     query = {"since": _milliseconds(since), "cursor": cursor, "page_size": page_size}
-    found: FirstComment = ask(
-        "GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query
-    ).body
-    return found
+    url = f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment"
+    place: FirstComment = ask("GET", url, user=user, query=query).body
+    return place
 
 
 def comment(comment_id: int, user: User | None = None) -> Comment:
-    found: Comment = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user).body
-    return found
+    body: Comment = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user).body
+    return body
 
 
 def comment_place(comment_id: int, *, page_size: int, user: User | None = None) -> CommentPlace:
     """Return the post and the page cursor at which a comment is shown."""
     url = f"{settings.COMMENT_URL}/v1/comments/{comment_id}/place"
-    found: CommentPlace = ask("GET", url, user=user, query={"page_size": page_size}).body
-    return found
+    place: CommentPlace = ask("GET", url, user=user, query={"page_size": page_size}).body
+    return place
 
 
 def comment_write(user: User, *, article_id: int | str, parent_id: str | None, content: str, key: str) -> Comment:
     """Create a comment. `key` is the form's idempotency key."""
     body = {"article_id": str(article_id), "content": content} | ({} if parent_id is None else {"parent_id": parent_id})
-    written: Comment = _write_once(f"{settings.COMMENT_URL}/v1/comments", user, body, key)
-    return written
+    new_comment: Comment = _write_once(f"{settings.COMMENT_URL}/v1/comments", user, body, key)
+    return new_comment
 
 
 def comment_edit(user: User, comment_id: int, *, content: str, version: int | None) -> None:
@@ -305,7 +306,7 @@ class Boards:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._items: list[Board] = []
-        self._ask_at = 0.0
+        self._ask_at = 0.0  # When the next refresh is due, on the monotonic clock.
         self.revision = 0  # Incremented by every refresh, for use in cache keys.
         self._policy_revision = ""
 
@@ -314,8 +315,8 @@ class Boards:
         scope = reader.scope()
         return [board for board in self._known() if scope.sees_all or scope.may_read_board(board["id"])]
 
-    def _known(self) -> list[Board]:
-        # A new revision of the reading policy (who may read which board) may mean that another process has changed a board.
+    def _known(self) -> list[Board]:  # Returns all boards, whoever the reader is, after a refresh if one is due.
+        # Refresh at once if the reading policy (who may read which board) is new: another process may have changed a board.
         if (revision := reader.scope().policy.revision) and revision != self._policy_revision:
             self._policy_revision, self._ask_at = revision, 0.0
         if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):  # Wait only if nothing is cached.
@@ -330,14 +331,13 @@ class Boards:
         return [board for board in self.all() if board["slug"] not in MACHINES and board.get("listed", True)]
 
     def reload(self) -> None:
-        """Refresh the cache now."""
         with self._lock:
             self._ask_at = 0.0
             self._refresh()
 
     def _refresh(self) -> None:
         if time.monotonic() < self._ask_at:
-            return  # Another page did it while this one waited.
+            return  # Another thread has refreshed the cache while this one waited for the lock.
         try:
             self._items = ask("GET", f"{settings.ARTICLE_URL}/v1/boards", headers=service_key.headers()).body["items"]
             self.revision += 1
@@ -354,8 +354,8 @@ class Boards:
         return next((board for board in self.all() if board["slug"] == slug), None)
 
     def by_id(self, board_id: str) -> Board | None:
-        found = next((board for board in self._known() if board["id"] == board_id), None)
-        return found if found is not None and reader.scope().may_read_board(board_id) else None
+        board = next((candidate for candidate in self._known() if candidate["id"] == board_id), None)
+        return board if board is not None and reader.scope().may_read_board(board_id) else None
 
 
 boards = Boards()
@@ -377,8 +377,8 @@ def board_change(user: User, board_id: str, fields: Json) -> None:
 
 def site_reading() -> Json:
     """Return who may read the site (`site`), and whether the environment variable BOARD_READING fixes that (`site_is_fixed`)."""
-    found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/reading").body
-    return found
+    policy: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/reading").body
+    return policy
 
 
 def site_reading_change(user: User, audience: str) -> None:

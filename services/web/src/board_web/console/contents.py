@@ -1,4 +1,4 @@
-"""Converts Kafka records into rows for the console, and hides what the reader is not allowed to see.
+"""Converts Kafka records into rows for the console (the pages about the cluster), and hides what the reader may not see.
 
 The log retains what people have deleted, so only staff may read all of it. Everybody else may read an event only if each text in
 it is readable on the board right now: its post and comment are not deleted or hidden, and have not been edited since. PUBLIC is
@@ -85,8 +85,10 @@ class Readable:
         return None if event is None else self.articles.get(event.data.get("article_id", ""))
 
     def comment_of(self, event: Envelope | None) -> Comment | None:
-        found = None if event is None else self.comments.get(event.data.get("comment_id", ""))
-        return found if found is not None and event is not None and found["article_id"] == event.subject else None
+        if event is None:
+            return None
+        comment = self.comments.get(event.data.get("comment_id", ""))
+        return comment if comment is not None and comment["article_id"] == event.subject else None  # The subject is a post id.
 
 
 def entries(topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool) -> list[Entry]:
@@ -107,7 +109,7 @@ def _without_contents(record: Unreadable | Marker) -> Entry:
 
 
 def _event(topic: str, record: Record) -> Envelope | None:
-    """Decode the board's event in a record. Return None if the record holds something else."""
+    """Decode the board's event in a record. Return None for anything else, or if the event has the wrong topic or key."""
     try:
         event = decode(record.value)
     except (BadEvent, UnknownType, NewerVersion):
@@ -138,32 +140,33 @@ def _by_id(request: Callable[[list[str]], list[T]], ids: list[str]) -> dict[str,
 
 
 def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_staff: bool) -> Entry:
+    """Build the entry that everybody may see. For staff, add the record's raw key, value and headers."""
     article, comment = readable.article_of(event), readable.comment_of(event)
-    shown = Entry(
+    public_entry = Entry(
         record.offset,
         record.timestamp,
-        None if event is None else event.subject,
-        None if event is None else event.type,
-        None if event is None else _public_text(event, article, comment),
+        key=None if event is None else event.subject,
+        type=None if event is None else event.type,
+        value=None if event is None else _public_text(event, article, comment),
         article=article,
         comment_id=None if comment is None or article is None else comment["id"],
     )
     if not for_staff:
-        return shown
+        return public_entry
     headers = [(_truncated(name), _text(value) or "") for name, value in record.headers[:HEADERS_SHOWN_MAX]]
     if len(record.headers) > HEADERS_SHOWN_MAX:
         headers.append(("…", f"+{len(record.headers) - HEADERS_SHOWN_MAX}"))
-    return replace(shown, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
+    return replace(public_entry, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
 
 
 def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:
     """Return an event's public fields as JSON, or None if its type is not public or its text is not on the board now."""
-    source = comment if event.type in (comment_types.CREATED, comment_types.UPDATED) else article
-    if event.type not in PUBLIC or article is None or source is None:
+    text_holder = comment if event.type in (comment_types.CREATED, comment_types.UPDATED) else article
+    if event.type not in PUBLIC or article is None or text_holder is None:
         return None
-    if any(event.data[name] != source.get(name) for name in WRITTEN if name in event.data):
+    if any(event.data[name] != text_holder.get(name) for name in WRITTEN if name in event.data):
         return None
-    shown = {
+    public_event = {
         "type": event.type,
         "time": format_time(event.time),
         "subject": event.subject,
@@ -171,7 +174,7 @@ def _public_text(event: Envelope, article: Article | None, comment: Comment | No
         **({"republished": format_time(event.republished)} if event.republished is not None else {}),
         "data": {name: event.data[name] for name in PUBLIC[event.type] if name in event.data},
     }
-    return _indented(shown)
+    return _indented(public_event)
 
 
 def _indented(value: Any) -> str:
@@ -187,7 +190,7 @@ def _indented(value: Any) -> str:
 def _pretty(value: bytes | None) -> str | None:
     """Indent the value if it is JSON, and otherwise return it as text."""
     try:
-        return _indented(json.loads(value or b"")).encode("utf-8").decode()  # Encoding rejects lone surrogates.
+        return _indented(json.loads(value or b"")).encode("utf-8").decode()  # Lone surrogates raise a ValueError here.
     except (ValueError, RecursionError):
         return _text(value)
 
@@ -201,10 +204,10 @@ def _text(value: bytes | None) -> str | None:
     except UnicodeDecodeError:
         text = "\0"  # Makes the test below treat the value as binary.
     if any(character < " " and character not in "\t\r\n" for character in text[:SHOWN_MAX]):
-        more = " …" if len(value) > BYTES_SHOWN_MAX else ""
-        return f"0x {value[:BYTES_SHOWN_MAX].hex(' ')}{more}"
+        ellipsis = " …" if len(value) > BYTES_SHOWN_MAX else ""
+        return f"0x {value[:BYTES_SHOWN_MAX].hex(' ')}{ellipsis}"
     return _truncated(text)
 
 
 def _truncated(text: str) -> str:
-    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")  # Exposes bidi controls.
+    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")  # Shows bidi control codes.

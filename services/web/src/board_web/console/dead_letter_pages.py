@@ -1,6 +1,6 @@
 """Console pages for dead letters (records that a consumer could not process) and for the unsent events in the outboxes.
 
-`@readable` admits whoever may read the console. `snapshots.shown` returns the polled state of the Kafka cluster.
+`@readable` admits whoever may read the console, the pages about the Kafka cluster. `snapshots.shown` returns its polled state.
 """
 
 from http import HTTPStatus
@@ -34,16 +34,15 @@ def _page(
     request: HttpRequest, failed: dead_letters.DeadLetter | None = None, why: str = "", status: int = HTTPStatus.OK
 ) -> HttpResponse:
     """Render the list. After a failed replay, `failed` is the dead letter and `why` the service's error message."""
-    found, is_complete = dead_letters.newest(snapshots.shown(request).cluster)  # Incomplete if a broker is down.
+    letters, is_complete = dead_letters.newest(snapshots.shown(request).cluster)  # Incomplete if a broker is down.
     context = {
-        "letters": found,
+        "letters": letters,
         "is_complete": is_complete,
         "done": request.GET.get("done"),
         "failed": failed,
         "why": why,
         "status": status,
-        # A failure's reason may quote what a user wrote.
-        "for_staff": is_staff(request),
+        "for_staff": is_staff(request),  # Only staff see a failure's reason, which may quote what a user wrote.
         "decisions": Decision.objects.select_related("by").order_by("-id")[:DECISIONS_SHOWN] if is_staff(request) else [],
     }
     return render(request, "console/letters.html", context, status=status)
@@ -77,10 +76,12 @@ def show_outbox(request: HttpRequest) -> HttpResponse:
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),
     }
-    own = backlog.waiting()  # The outbox of this service.
-    found = {name: part_or_none(future) for name, future in futures.items()}
-    found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat(), "events": []}
-    states = {name: outbox.get("log") for name, outbox in found.items() if outbox is not None} | {"web": position_table.state()}
-    faulty = [name for name, state in states.items() if state in list(Fault)]  # A `Fault` is a kind of inconsistency.
-    is_empty = all(outbox is not None and outbox["unsent"] == 0 for outbox in found.values())
-    return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty, "faulty": faulty})
+    web_outbox = backlog.waiting()  # The outbox of this service.
+    outboxes = {name: part_or_none(future) for name, future in futures.items()}
+    oldest_at = None if web_outbox.oldest_at is None else web_outbox.oldest_at.isoformat()
+    outboxes["web"] = {"unsent": web_outbox.unsent, "oldest_at": oldest_at, "events": []}
+    # Each state says whether the service's database agrees with the Kafka log. A `Fault` is a kind of disagreement.
+    states = {name: box.get("log") for name, box in outboxes.items() if box is not None} | {"web": position_table.state()}
+    faulty = [name for name, state in states.items() if state in list(Fault)]
+    is_empty = all(outbox is not None and outbox["unsent"] == 0 for outbox in outboxes.values())
+    return render(request, "console/outbox.html", {"outboxes": outboxes, "is_empty": is_empty, "faulty": faulty})

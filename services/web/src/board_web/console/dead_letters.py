@@ -2,7 +2,7 @@
 
 A dead letter is a record that a consumer group could not process, copied to `<topic>.<group>.dlt`
 (`servicekit.consuming.dead_letters`). It is open until a `Decision` row exists for it. A replay asks only that group's service to
-process the original record again (ADR 0034).
+process the original record again (ADR 0034). A `Cluster` is the polled state of Kafka, and an `Excerpt` some fetched records.
 """
 
 import logging
@@ -78,27 +78,27 @@ class _PartitionDeadLetters:
 
 def counts(cluster: Cluster) -> dict[str, int]:
     """Count the open dead letters of each group."""
-    found = Counter[str]()
+    count_by_group = Counter[str]()
     for backlog in _open_partitions(cluster):
-        found[group_of(backlog.partition.topic, cluster.groups)] += len(backlog.offsets) - len(backlog.decided)
-    return dict(found)
+        count_by_group[group_of(backlog.partition.topic, cluster.groups)] += len(backlog.offsets) - len(backlog.decided)
+    return dict(count_by_group)
 
 
 def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
-    with_letters = {
-        (partition.topic_id, partition.index): (partition, range(start, end))
-        for partition in cluster.partitions.values()
-        for start, end in [(partition.log_start, partition.log_end)]
-        if partition.topic.endswith(SUFFIX) and start is not None and end is not None and end > start
-    }
-    decided = defaultdict[tuple[str, int], set[int]](set)
-    if with_letters:
-        decisions = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in with_letters})
+    """Return the partitions of dead letter topics that have a record without a decision."""
+    logs = {}  # (topic id, partition index) -> the partition and the offsets that it still has.
+    for partition in cluster.partitions.values():
+        start, end = partition.log_start, partition.log_end
+        if partition.topic.endswith(SUFFIX) and start is not None and end is not None and end > start:
+            logs[partition.topic_id, partition.index] = partition, range(start, end)
+    decided_offsets = defaultdict[tuple[str, int], set[int]](set)
+    if logs:
+        decisions = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in logs})
         for topic_id, index, offset in decisions.values_list("topic_id", "partition", "offset"):
-            if (topic_id, index) in with_letters and offset in with_letters[topic_id, index][1]:
-                decided[topic_id, index].add(offset)
+            if (topic_id, index) in logs and offset in logs[topic_id, index][1]:  # Ignore deleted records.
+                decided_offsets[topic_id, index].add(offset)
     backlogs = [
-        _PartitionDeadLetters(partition, offsets, frozenset(decided[key])) for key, (partition, offsets) in with_letters.items()
+        _PartitionDeadLetters(partition, offsets, frozenset(decided_offsets[key])) for key, (partition, offsets) in logs.items()
     ]
     return [backlog for backlog in backlogs if len(backlog.decided) < len(backlog.offsets)]
 
@@ -109,17 +109,17 @@ def newest(cluster: Cluster) -> tuple[list[DeadLetter], bool]:
     responses = ask_each(  # No broker has the id -1, so a partition without a leader gets the response None.
         cluster, [(-1 if backlog.partition.leader is None else backlog.partition.leader, _read(backlog)) for backlog in backlogs]
     )
-    found = [
+    letters = [
         letter_of(backlog.partition, record, cluster.groups)
         for backlog, excerpt in zip(backlogs, responses, strict=True)
         if excerpt is not None
         for record in excerpt.records
         if isinstance(record, Record) and record.offset not in backlog.decided
     ]
-    # A partition without offsets in the snapshot was not read.
+    # If the cluster's state has no end offset for a partition, that partition was skipped, so the list is incomplete.
     ends = [partition.log_end for partition in cluster.partitions.values() if partition.topic.endswith(SUFFIX)]
     is_complete = bool(cluster.alive) and None not in ends and None not in responses
-    return sorted(found, key=lambda letter: letter.at_ms, reverse=True), is_complete
+    return sorted(letters, key=lambda letter: letter.at_ms, reverse=True), is_complete
 
 
 def _read(backlog: _PartitionDeadLetters) -> Callable[[Connection], Awaitable[Excerpt]]:
@@ -131,18 +131,12 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> De
     """Build a dead letter from a record, whose headers name the original record and the reason for the failure."""
     group = group_of(partition.topic, groups)
     headers = {name: (value or b"").decode("utf-8", "replace") for name, value in record.headers}
-    numbers = headers.get("dlt.partition", ""), headers.get("dlt.offset", "")
-    is_complete = all(number.isascii() and number.isdigit() for number in numbers)
-    return DeadLetter(
-        partition.topic,
-        partition.topic_id,
-        partition.index,
-        record.offset,
-        group,
-        (partition.topic.removesuffix(f".{group}{SUFFIX}"), int(numbers[0]), int(numbers[1])) if is_complete else None,
-        record.timestamp,
-        headers.get("dlt.reason", ""),
-    )
+    origin_index, origin_offset = headers.get("dlt.partition", ""), headers.get("dlt.offset", "")
+    origin = None
+    if all(number.isascii() and number.isdigit() for number in (origin_index, origin_offset)):
+        origin = partition.topic.removesuffix(f".{group}{SUFFIX}"), int(origin_index), int(origin_offset)
+    address = partition.topic, partition.topic_id, partition.index, record.offset
+    return DeadLetter(*address, group, origin, at_ms=record.timestamp, reason=headers.get("dlt.reason", ""))
 
 
 def find(cluster: Cluster, address: Address) -> DeadLetter | None:

@@ -1,4 +1,4 @@
-"""Describes the Kafka cluster in translated sentences for the console: its recent changes, and its current health."""
+"""Describes the Kafka cluster in translated sentences for the console (its web pages): recent changes, and current health."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ from board_web.console.history import caught_up_voters
 from board_web.console.snapshots import Snapshot, TimedChange
 
 LINES_MAX = 8
-# A change within this time of the first in its group is shown with a relative time, such as "+1.5 s".
+# A change within this time of the last line that has a clock time is shown relative to that line, as in "+1.5 s".
 TOGETHER_MS = 10_000
 
 
@@ -58,22 +58,23 @@ def _local(at_ms: int) -> datetime:
 
 def lines(snapshot: Snapshot) -> list[Line]:
     """Describe the last LINES_MAX changes, oldest first. The first line always has an absolute time."""
-    described, first_ms, count_at = [], 0, Counter[int]()
-    first_shown = len(snapshot.recent_changes) - LINES_MAX
-    for index, timed in enumerate(snapshot.recent_changes):
-        if index == first_shown or timed.at_ms - first_ms > TOGETHER_MS:
-            first_ms = timed.at_ms
-        after = (timed.at_ms - first_ms) / 1000
-        time = f"+{after:.1f} s" if after else clock(timed.at_ms, tenths=True)
-        count_at[timed.at_ms] += 1  # Numbers the changes of one millisecond, so that their keys differ.
-        described.append(Line(f"{timed.at_ms}-{count_at[timed.at_ms]}", time, sentence(timed), iso(timed.at_ms)))
-    return described[-LINES_MAX:]
+    all_lines, count_at = [], Counter[int]()
+    base_ms = 0  # The time of the last line that has a clock time.
+    first_index = len(snapshot.recent_changes) - LINES_MAX
+    for index, entry in enumerate(snapshot.recent_changes):
+        if index == first_index or entry.at_ms - base_ms > TOGETHER_MS:
+            base_ms = entry.at_ms
+        seconds = (entry.at_ms - base_ms) / 1000
+        time = f"+{seconds:.1f} s" if seconds else clock(entry.at_ms, tenths=True)
+        count_at[entry.at_ms] += 1  # Numbers the changes of one millisecond, so that their keys differ.
+        all_lines.append(Line(f"{entry.at_ms}-{count_at[entry.at_ms]}", time, sentence(entry), iso(entry.at_ms)))
+    return all_lines[-LINES_MAX:]
 
 
 def elections(snapshot: Snapshot) -> list[Line]:
     """Describe the recent controller elections, newest first."""
-    found = [timed for timed in reversed(snapshot.recent_changes) if isinstance(timed.change, changes.ControllerChanged)]
-    return [Line(str(timed.at_ms), clock(timed.at_ms, tenths=True), sentence(timed), iso(timed.at_ms)) for timed in found]
+    entries = [entry for entry in reversed(snapshot.recent_changes) if isinstance(entry.change, changes.ControllerChanged)]
+    return [Line(str(entry.at_ms), clock(entry.at_ms, tenths=True), sentence(entry), iso(entry.at_ms)) for entry in entries]
 
 
 def sentence(timed_change: TimedChange) -> str:
@@ -97,7 +98,7 @@ def sentence(timed_change: TimedChange) -> str:
             text = _("%(group)s: consumers joined: %(count)s")
         case changes.MemberLeft():
             text = _("%(group)s: consumers left: %(count)s")
-        case changes.GroupStateChanged():
+        case changes.GroupStateChanged():  # Snapshots record only a group's creation and deletion.
             text = _("new group: %(group)s") if change.before is None else _("deleted group: %(group)s")
     return text % facts
 
@@ -113,13 +114,13 @@ def _partition_change(change: IsrChanged | PartitionCreated | PartitionDeleted) 
 
 
 def _leader(change: LeaderChanged, count: int) -> str:
-    moved = {name: "–" if node_id is None else node_id for name, node_id in (("before", change.before), ("after", change.after))}
+    ids = {name: "–" if node_id is None else node_id for name, node_id in (("before", change.before), ("after", change.after))}
     if count > 1:
-        return _("leader %(before)s → %(after)s") % moved + f" ({_partitions(count)})"
+        return _("leader %(before)s → %(after)s") % ids + f" ({_partitions(count)})"
     epochs = {"epoch_before": change.epoch_before, "epoch_after": change.epoch_after}
     partition = f"{change.topic}·{change.partition}"
     text = _("%(partition)s leader %(before)s → %(after)s, epoch %(epoch_before)s → %(epoch_after)s")
-    return text % (moved | epochs | {"partition": partition})
+    return text % (ids | epochs | {"partition": partition})
 
 
 def _partitions(count: int) -> str:
@@ -129,12 +130,12 @@ def _partitions(count: int) -> str:
 def summary(cluster: Cluster) -> Summary:
     voters = caught_up_voters(cluster.quorum, cluster) if cluster.quorum is not None else ()
     return Summary(
-        len(cluster.alive),
-        len(cluster.brokers),
-        cluster.controller,
-        len(voters),
-        len(cluster.quorum.voters) if cluster.quorum is not None else 0,
-        sum(not partition.in_sync for partition in cluster.partitions.values()),
+        alive=len(cluster.alive),
+        brokers=len(cluster.brokers),
+        controller=cluster.controller,
+        following=len(voters),
+        voters=len(cluster.quorum.voters) if cluster.quorum is not None else 0,
+        under_replicated=sum(not partition.in_sync for partition in cluster.partitions.values()),
     )
 
 
@@ -147,8 +148,8 @@ def trouble(snapshot: Snapshot) -> str:
         return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(snapshot.seen_ms)}
     down = [broker for broker in cluster.brokers.values() if not broker.alive]
     if down:
-        found = [sentence(TimedChange(snapshot.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
-        return " ".join([*found, *_leaderless(cluster), *_failover(snapshot, down[-1].node_id)])
+        outages = [sentence(TimedChange(snapshot.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
+        return " ".join([*outages, *_leaderless(cluster), *_failover(snapshot, down[-1].node_id)])
     if leaderless := _leaderless(cluster):
         return leaderless[0]
     return _catching_up(cluster)
@@ -171,20 +172,21 @@ def _leaderless(cluster: Cluster) -> list[str]:
 
 def _failover(snapshot: Snapshot, node_id: int) -> list[str]:
     """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that."""
-    stops = [timed.at_ms for timed in snapshot.recent_changes if timed.change == BrokerStopped(node_id)]
+    stop_times = [entry.at_ms for entry in snapshot.recent_changes if entry.change == BrokerStopped(node_id)]
     moves = [
-        timed
-        for timed in snapshot.recent_changes
-        if stops
-        and timed.at_ms >= stops[-1]
-        and isinstance(timed.change, LeaderChanged)
-        # Some partitions have no leader for a moment.
-        and timed.change.before in (node_id, None)
-        and timed.change.after is not None
+        entry
+        for entry in snapshot.recent_changes
+        if stop_times
+        and entry.at_ms >= stop_times[-1]
+        and isinstance(entry.change, LeaderChanged)
+        # A partition may be without a leader for a moment, so a change from None counts as a takeover too.
+        and entry.change.before in (node_id, None)
+        and entry.change.after is not None
     ]
     if not moves:
         return []
-    count, seconds = sum(move.count for move in moves), max(0.1, (moves[-1].at_ms - stops[-1]) / 1000)
+    count = sum(move.count for move in moves)
+    seconds = max(0.1, (moves[-1].at_ms - stop_times[-1]) / 1000)  # Never show "0.0 s".
     text = ngettext(
         "%(count)s partition had a new leader within %(seconds)s s.",
         "%(count)s partitions had a new leader within %(seconds)s s.",

@@ -10,8 +10,7 @@ from tinykraft_cluster.values import SHARE, Group, total_lag
 from board_web.console import dead_letters, descriptions, snapshots
 from board_web.console.access import readable
 
-# If a group has more partitions, those with the highest lag are shown.
-ROWS_MAX = 100
+ROWS_MAX = 100  # If a group has more partitions, those with the highest lag are shown.
 
 
 @dataclass(frozen=True)
@@ -28,8 +27,8 @@ class Summary:
     @property
     def seconds_behind(self) -> float | None:
         """The lag in seconds of the partition that is furthest behind."""
-        known = [position.seconds_behind for position in self.group.positions if position.committed is not None]
-        return None if None in known else max((seconds or 0.0 for seconds in known), default=None)
+        delays = [position.seconds_behind for position in self.group.positions if position.committed is not None]
+        return None if None in delays else max((seconds or 0.0 for seconds in delays), default=None)
 
 
 @readable  # Admits whoever may read the console.
@@ -46,25 +45,30 @@ def show_all(request: HttpRequest) -> HttpResponse:
 @readable
 def show(request: HttpRequest, group: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
-    found = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
-    if found is None and not snapshot.cluster.groups_complete:
+    details = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
+    if details is None and not snapshot.cluster.groups_complete:
         # The group may exist while its coordinator is moving. A page that is open in a browser retries after this 503.
         raise Unavailable(f"the coordinator of {group} does not answer")
-    if found is None:
+    if details is None:
         raise Http404
-    if found.type == SHARE:  # A share group (KIP-932) has no committed offsets to show.
-        members = sorted(found.members, key=lambda member: member.member_id)[:ROWS_MAX]
-        shared = {"snapshot": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
-        return render(request, "console/share_group.html", shared)
-    shown = sorted(found.positions, key=lambda position: -(position.lag or 0))[:ROWS_MAX]
+    if details.type == SHARE:  # A share group (KIP-932) has no committed offsets to show.
+        members = sorted(details.members, key=lambda member: member.member_id)[:ROWS_MAX]
+        share_context = {
+            "snapshot": snapshot,
+            "group": details,
+            "members": members,
+            "left_out": len(details.members) - len(members),
+        }
+        return render(request, "console/share_group.html", share_context)
+    positions = sorted(details.positions, key=lambda position: -(position.lag or 0))[:ROWS_MAX]
     context = {
         "snapshot": snapshot,
-        "group": found,
-        "positions": sorted(shown, key=lambda position: (position.topic, position.partition)),
-        "left_out": len(found.positions) - len(shown),
+        "group": details,
+        "positions": sorted(positions, key=lambda position: (position.topic, position.partition)),
+        "left_out": len(details.positions) - len(positions),
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
-        "is_rebalancing": found.state.endswith("Rebalance"),
-        "is_reconciling": found.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
+        "is_rebalancing": details.state.endswith("Rebalance"),
+        "is_reconciling": details.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
     }
     return render(request, "console/group.html", context)
 

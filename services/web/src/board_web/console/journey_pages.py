@@ -33,9 +33,9 @@ from board_web.console.snapshots import Snapshot
 from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
-# The clocks of a service and of its outbox relay may differ by this much.
+# The search for the record starts this much before the post's creation, because the clocks of service and relay may differ.
 SKEW_MS = 1000
-# An event this close to the post's creation is its creation event. The outbox may have only later events left.
+# The outbox prunes old events. So its oldest event of a post counts as the creation only within this time of that creation.
 CREATION_MS = 60_000
 # The precision of the binary search over snapshots, of which there are two a second.
 PRECISION_MS = 250
@@ -54,27 +54,29 @@ class Step:
     lag: int | None = None
 
 
-@readable
+@readable  # Admits whoever may read the console, the pages about the Kafka cluster.
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
     """Show the trace, or with `?steps` its short form. The article service rejects a post that the reader may not read."""
-    asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))  # Runs in a thread, while the post is fetched.
+    outbox_future = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))  # Runs in a thread, while the post is fetched.
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
-    snapshot, outbox = snapshots.shown(request), part_or_none(asked)
-    # With `?at=`, only the groups are shown as of that moment. The record is always read from the current leader.
-    present = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or snapshot
-    partition, created = _partition(present.cluster, article_id), _creation(article, outbox)
-    found = None
+    snapshot = snapshots.shown(request)
+    outbox = part_or_none(outbox_future)  # None if the article service is down or slow.
+    # `?at=` selects a past snapshot for the groups. The record is still read from the current leader, so get the newest one too.
+    newest = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or snapshot
+    partition = _partition(newest.cluster, article_id)
+    creation = _creation(article, outbox)
+    records = None
     if partition is not None:
-        began_ms = _ms(created["created_at"]) - SKEW_MS
-        found = ask_leader(present.cluster, partition, lambda connection: _find(connection, partition, article_id, began_ms))
+        began_ms = _ms(creation["created_at"]) - SKEW_MS
+        records = ask_leader(newest.cluster, partition, lambda connection: _find(connection, partition, article_id, began_ms))
     context = {
         "snapshot": snapshot,
         "article": article,
         "partition": partition,
-        "record": found[0] if found else None,
+        "record": records[0] if records else None,
         "unsent": outbox["unsent"] if outbox is not None else None,
-        "steps": list(_steps(snapshot.cluster, partition, created, found)),
+        "steps": list(_steps(snapshot.cluster, partition, creation, records)),
     }
     return render(request, "console/_way.html" if "steps" in request.GET else "console/journey.html", context)
 
@@ -94,11 +96,13 @@ def _ms(time: str) -> int:
 def _partition(cluster: Cluster, article_id: int) -> Partition | None:
     """Return the partition that the outbox relay chooses for this post, or None if the brokers do not respond."""
     count = sum(topic == ARTICLE_TOPIC for topic, _ in cluster.partitions)
-    stored = cluster.partitions.get((HISTORY_TOPIC, 0))  # Records how the number of partitions has changed over time.
-    history = ask_leader(cluster, stored, _history) if stored is not None else []
+    # HISTORY_TOPIC records each change of the number of partitions. A post stays with the number that held at its creation.
+    history_partition = cluster.partitions.get((HISTORY_TOPIC, 0))
+    history = ask_leader(cluster, history_partition, _history) if history_partition is not None else []
     if not count or history is None:
         return None
-    return cluster.partitions.get((ARTICLE_TOPIC, partition_of(str(article_id).encode(), history, min(count, PARTITIONS))))
+    index = partition_of(str(article_id).encode(), history, initial=min(count, PARTITIONS))
+    return cluster.partitions.get((ARTICLE_TOPIC, index))
 
 
 async def _history(connection: Connection) -> list[Period]:
@@ -118,30 +122,30 @@ async def _find(connection: Connection, partition: Partition, article_id: int, b
 
 def _type(record: Record) -> object:
     try:
-        found = json.loads(record.value or b"")
+        event = json.loads(record.value or b"")
     except ValueError:
         return None
-    return found.get("type") if isinstance(found, dict) else None
+    return event.get("type") if isinstance(event, dict) else None
 
 
 def _steps(
-    cluster: Cluster, partition: Partition | None, created: OutboxEvent, found: tuple[Record, ...] | None
+    cluster: Cluster, partition: Partition | None, creation: OutboxEvent, records: tuple[Record, ...] | None
 ) -> Iterator[Step]:
-    """Yield the steps up to the one at which the event is waiting. `found` is None if the leader did not respond."""
-    written_ms = _ms(created["created_at"])
+    """Yield the steps up to the one at which the event is waiting. `records` is from `_find`, or None if no leader answers."""
+    written_ms = _ms(creation["created_at"])
     yield Step("written", is_done=True, at_ms=written_ms)
-    if not found:
-        if created.get("is_forgotten") or created["sent_at"]:
+    if not records:
+        if creation.get("is_forgotten") or creation["sent_at"]:
             # The event was sent. Either no broker responded, a purge has deleted the record, or it is too old to be searched for.
-            is_cut = partition is not None and bool(partition.log_start)  # Whether the log's beginning was deleted.
-            yield Step("sent", is_done=None, why="no-answer" if found is None else "cut" if is_cut else "")
+            why_missing = "cut" if partition is not None and partition.log_start else ""  # "cut": the log's start was deleted.
+            yield Step("sent", is_done=None, why="no-answer" if records is None else why_missing)
         else:
             yield Step("sent", is_done=False, why=_why_unsent(partition))
         return
-    record = found[0]
+    record = records[0]
     yield Step("sent", is_done=True, at_ms=record.timestamp)
     # Consumers see only records that the whole ISR has, so a record that was found is replicated.
-    yield Step("replicated", is_done=True, at_ms=_ms(created["sent_at"]) if created["sent_at"] else None)
+    yield Step("replicated", is_done=True, at_ms=_ms(creation["sent_at"]) if creation["sent_at"] else None)
     assert partition is not None
     for name, group in cluster.groups.items():
         position = _position(cluster, name, (partition.topic, partition.index))
@@ -176,23 +180,21 @@ def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_m
         position = _position(snapshot.cluster, group, partition)
         return position is not None and (position.committed or 0) <= offset
 
-    before, after = snapshots.past(written_ms), None
-    if before is None or not is_unread(before):
+    last_unread, first_read = snapshots.past(written_ms), None
+    if last_unread is None or not is_unread(last_unread):
         raise LookupError
     begin_ms, end_ms = written_ms, int(time.time() * 1000)
     while end_ms - begin_ms > PRECISION_MS:
         middle_ms = (begin_ms + end_ms) // 2
         snapshot = snapshots.past(middle_ms)
         if snapshot is not None and is_unread(snapshot):
-            before, begin_ms = snapshot, middle_ms
+            last_unread, begin_ms = snapshot, middle_ms
         else:
-            after, end_ms = snapshot, middle_ms
-    if after is None or after.at_ms - before.at_ms > HELD_MS:  # A gap in the snapshots makes the time uncertain.
+            first_read, end_ms = snapshot, middle_ms
+    if first_read is None or first_read.at_ms - last_unread.at_ms > HELD_MS:  # A gap in the snapshots makes the time uncertain.
         raise LookupError
-    return after.at_ms
+    return first_read.at_ms
 
 
 def _why_unsent(partition: Partition | None) -> str:
-    if partition is None or partition.leader is None:
-        return "no-leader"
-    return "not-acknowledged"
+    return "no-leader" if partition is None or partition.leader is None else "not-acknowledged"

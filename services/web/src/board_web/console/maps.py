@@ -1,4 +1,4 @@
-"""Computes the console's cluster map: a table with a row for each partition and a column for each broker and group.
+"""Computes the Kafka console's cluster map: a table with a row for each partition and a column for each broker and group.
 
 `{% cluster_map %}` renders it. The requested topics, by default the board's own, get a row for each partition as long as there is
 room. The other topics are folded (collapsed) into one summary line.
@@ -17,6 +17,7 @@ from board_web.console.history import caught_up_voters
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
 GROUPS_MAX = 4
+_COLOURS = 3
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
 
 
@@ -89,8 +90,6 @@ class Folded:
 
 @dataclass(frozen=True)
 class Map:
-    """The table of the cluster: brokers as columns, and partitions as rows."""
-
     columns: tuple[Column, ...]
     groups: tuple[str, ...]
     rows: tuple[Row, ...]
@@ -111,19 +110,19 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
             topics[partition.topic].append(partition)
-    shown = _fitting(topics, topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
-    places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}
-    groups = readers(cluster, shown, about)
-    committed = [position for name in groups for position in cluster.groups[name].positions]
-    positions = {(position.group, position.topic, position.partition): position for position in committed}
+    row_topics = _fitting(topics.keys(), topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
+    places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}  # Each broker's column number.
+    groups = readers(cluster, row_topics, about)
+    all_positions = [position for name in groups for position in cluster.groups[name].positions]
+    positions = {(position.group, position.topic, position.partition): position for position in all_positions}
     return Map(
         tuple(_column(cluster, cluster.brokers[node_id]) for node_id in places),
         groups,
-        tuple(_row(cluster, places, partition, groups, positions) for topic in shown for partition in topics[topic]),
+        tuple(_row(cluster, places, partition, groups, positions) for topic in row_topics for partition in topics[topic]),
         tuple(
-            Folded(topic, len(found), sum(not partition.in_sync for partition in found))
-            for topic, found in sorted(topics.items())
-            if topic not in shown
+            Folded(topic, len(partitions), sum(not partition.in_sync for partition in partitions))
+            for topic, partitions in sorted(topics.items())
+            if topic not in row_topics
         ),
     )
 
@@ -138,33 +137,35 @@ def controllers(cluster: Cluster) -> tuple[Controller, ...]:
 
 
 def matching(cluster: Cluster, text: str) -> frozenset[str]:
-    """Return the topics whose names contain the text. Without a match, return the text itself, which gives an empty map."""
+    """Return the topics whose names contain the text. Without a match return {text}, as an empty set would mean no filter."""
     return frozenset(topic for topic, _ in cluster.partitions if text.lower() in topic.lower()) or frozenset({text})
 
 
 def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]:
     """Choose the default topics that fit: the board's own, or else those that are consumed, or else all."""
     positions = [position for group in cluster.groups.values() for position in group.positions]
-    read = {position.topic for position in positions if position.committed is not None}
-    names = {*TOPICS} & topics.keys() or read & topics.keys() or topics
+    names_with_commits = {position.topic for position in positions if position.committed is not None}
+    board_topics, consumed_topics = {*TOPICS} & topics.keys(), names_with_commits & topics.keys()
+    names = board_topics or consumed_topics or topics
     return _fitting((name for name in names if not name.startswith(INTERNAL)), topics, PARTITIONS_MAX)
 
 
 def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: int) -> list[str]:
     """Return the topics whose partitions fit into `room` rows, sorted by name."""
-    shown = []
+    row_topics = []
     for topic in sorted(names):
         if len(topics[topic]) <= room:
-            shown.append(topic)
+            row_topics.append(topic)
             room -= len(topics[topic])
-    return shown
+    return row_topics
 
 
 def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
     """Choose the group columns: the groups that consume most of these topics, restricted to `about` if any of those qualify."""
-    read = {name: len({position.topic for position in group.positions} & set(topics)) for name, group in cluster.groups.items()}
-    first = sorted((name for name, count in read.items() if count), key=lambda name: (-read[name], name))
-    return tuple(sorted(([name for name in first if name in about] or first)[:GROUPS_MAX]))
+    counts = {name: len({position.topic for position in group.positions} & set(topics)) for name, group in cluster.groups.items()}
+    ranking = sorted((name for name, count in counts.items() if count), key=lambda name: (-counts[name], name))
+    candidates = [name for name in ranking if name in about] or ranking
+    return tuple(sorted(candidates[:GROUPS_MAX]))
 
 
 def _state(broker: Broker) -> str:
@@ -184,13 +185,13 @@ def _row(
     groups: tuple[str, ...],
     positions: dict[tuple[str, str, int], Position],
 ) -> Row:
-    read = [positions.get((group, partition.topic, partition.index)) for group in groups]
+    group_positions = [positions.get((group, partition.topic, partition.index)) for group in groups]
     return Row(
         partition.topic,
         partition.index,
-        tuple(_tile(cluster.brokers[node_id], place % 3, partition) for node_id, place in places.items()),
+        tuple(_tile(cluster.brokers[node_id], place % _COLOURS, partition) for node_id, place in places.items()),
         partition.log_end,
-        tuple(None if position is None else Reader(position.committed, position.lag) for position in read),
+        tuple(None if position is None else Reader(position.committed, position.lag) for position in group_positions),
         partition.last_stable if partition.held_back else None,
     )
 

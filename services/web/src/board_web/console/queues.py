@@ -25,13 +25,14 @@ from board_web.console import brokers
 
 log = logging.getLogger(__name__)
 QUEUES_MAX, THREADS = 20, 4
-# The transport names its topics NAMESPACE.KIND.QUEUE. PLAYGROUND is the namespace of the failure drills.
-_TOPIC = re.compile(rf"({NAMESPACE}|{PLAYGROUND})\.(queue\d?|delayed|dead|exchange)\.(.+)")
+# The transport's topic names. The kind `queue` is a queue's main topic, and `queue3` a priority level of it. PLAYGROUND is the
+# namespace of the drills (failure experiments).
+_TOPIC = re.compile(rf"(?P<namespace>{NAMESPACE}|{PLAYGROUND})\.(?P<kind>queue\d?|delayed|dead|exchange)\.(?P<queue>.+)")
 
 
 @dataclass(frozen=True)
 class Row:
-    """A queue. `group`, its workers' share group, is None until one has started, and `counts` is None if counting failed."""
+    """A queue. `group` is its workers' share group (KIP-932), if any has started. `counts` is None if counting failed."""
 
     topic: str
     group: Group | None
@@ -52,6 +53,7 @@ class _Counter:
     """Counts the tasks of one queue incrementally, reading only new records. Its connections are idle between counts."""
 
     def __init__(self, cluster: Cluster, namespace: str, name: str) -> None:
+        # An IPv6 address needs brackets in a URL.
         hosts = ((f"[{broker.host}]" if ":" in broker.host else broker.host, broker.port) for broker in cluster.brokers.values())
         servers = ",".join(f"{host}:{port}" for host, port in hosts)
         self._url, self._name = f"tinykraft://{servers}/{namespace}", name
@@ -84,15 +86,16 @@ _counters: dict[tuple[str, str], _Counter] = {}  # By the name and the id of the
 def counted(cluster: Cluster) -> list[Row]:
     """Return the first QUEUES_MAX queues by name, with their task counts."""
     topics = [(partition.topic, partition.topic_id) for partition in cluster.partitions.values() if partition.index == 0]
-    names = {key: found for key in sorted(topics) if (found := _TOPIC.fullmatch(key[0])) and found[2] == "queue"}
-    shown = list(names)[:QUEUES_MAX]
+    matches = {(topic, topic_id): _TOPIC.fullmatch(topic) for topic, topic_id in sorted(topics)}
+    queues = {key: match for key, match in matches.items() if match and match["kind"] == "queue"}
+    keys = list(queues)[:QUEUES_MAX]
     with _lock:
-        for gone in _counters.keys() - shown:
-            del _counters[gone]
-        for key in shown:
+        for stale_key in _counters.keys() - keys:
+            del _counters[stale_key]  # Garbage collection then closes its connections.
+        for key in keys:
             if key not in _counters:
-                _counters[key] = _Counter(cluster, names[key][1], names[key][3])
-        asked = {key[0]: _counters[key].ask() for key in shown if cluster.alive}
-    done, _ = wait(asked.values(), brokers.TIMEOUT_SECONDS)
-    counts = {topic: future.result() for topic, future in asked.items() if future in done}
-    return [Row(topic, cluster.share_groups.get(topic), counts.get(topic)) for topic, _ in shown]
+                _counters[key] = _Counter(cluster, queues[key]["namespace"], queues[key]["queue"])
+        futures = {topic: _counters[topic, topic_id].ask() for topic, topic_id in keys if cluster.alive}
+    done, _ = wait(futures.values(), brokers.TIMEOUT_SECONDS)
+    counts = {topic: future.result() for topic, future in futures.items() if future in done}
+    return [Row(topic, cluster.share_groups.get(topic), counts.get(topic)) for topic, _ in keys]

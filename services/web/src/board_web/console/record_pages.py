@@ -22,8 +22,7 @@ from board_web.console.brokers import ask_leader
 
 RECORDS = 25  # The page size.
 OFFSET_DIGITS_MAX = 18
-# The page links to this many partitions before and after its own.
-NEIGHBOURS = 10
+NEIGHBOURS = 10  # The page links to this many partitions before and after its own.
 
 
 @dataclass(frozen=True)
@@ -34,30 +33,31 @@ class Wanted:
     time_ms: int | None = None
 
 
-@readable
+@readable  # Admits whoever may read the console. `snapshots.shown` returns the polled state of the Kafka cluster.
 def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     snapshot = snapshots.shown(request)
-    found = snapshot.cluster.partitions.get((topic, partition))
-    if found is None:
+    partition_state = snapshot.cluster.partitions.get((topic, partition))
+    if partition_state is None:
         raise Http404
     is_live = "live" in request.GET
-    wanted = Wanted() if is_live else _wanted(request)
-    read = ask_leader(snapshot.cluster, found, lambda connection: _read(connection, (topic, partition), wanted))
+    position = Wanted() if is_live else _wanted(request)
+    response = ask_leader(snapshot.cluster, partition_state, lambda connection: _read(connection, (topic, partition), position))
     context = {
         "snapshot": snapshot,
         "topic": topic,
-        "partition": found,
-        "neighbours": _neighbours(snapshot.cluster, found),
+        "partition": partition_state,
+        "neighbours": _neighbours(snapshot.cluster, partition_state),
         "is_live": is_live,
-        "wanted": wanted,
-        "read": read,
+        "wanted": position,
+        "read": response,
         "has_tasks": queues.has_tasks(topic),
     }
-    if read is not None:
-        excerpt, nearest = read
+    if response is not None:  # None if the partition's leader does not respond.
+        excerpt, nearest = response
         # Staff see raw keys and values, except for the arguments of Celery tasks.
         for_staff = is_staff(request) and not is_live and not context["has_tasks"]
         entries = [_with_outcome(entry, excerpt) for entry in contents.entries(topic, excerpt.records, for_staff=for_staff)]
+        # The last stable offset, if an open transaction holds it back.
         context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
         context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_adjacent_pages(excerpt)}
     return render(request, "console/records.html", context)
@@ -84,9 +84,9 @@ def _wanted(request: HttpRequest) -> Wanted:
         return Wanted(offset=int(offset))
     if time:
         try:
-            at = datetime.fromisoformat(time)
-            at = at if at.tzinfo else timezone.make_aware(at)
-            return Wanted(time_ms=max(0, int(at.timestamp() * 1000)))
+            moment = datetime.fromisoformat(time)
+            moment = moment if moment.tzinfo else timezone.make_aware(moment)
+            return Wanted(time_ms=max(0, int(moment.timestamp() * 1000)))
         except (ValueError, OverflowError):
             raise Http404 from None
     return Wanted()
@@ -97,13 +97,13 @@ async def _read(connection: Connection, partition: TopicPartition, wanted: Wante
     offset = wanted.offset if wanted.time_ms is None else await offset_at(connection, partition, wanted.time_ms)
     page_before = partial(before, connection, partition, count=RECORDS, with_transactions=True)
     if offset is None:
-        return await page_before(None), None
-    found = await page_before(offset + 1)
-    if offset < found.log_start:
+        return await page_before(None), None  # The newest records.
+    excerpt = await page_before(offset + 1)
+    if offset < excerpt.log_start:
         # The offset has been deleted, so show a full page from the log's start.
-        found = await page_before(found.log_start + RECORDS)
-        return found, found.records[0].offset if found.records else None
-    return found, found.records[-1].offset if found.records else None
+        excerpt = await page_before(excerpt.log_start + RECORDS)
+        return excerpt, excerpt.records[0].offset if excerpt.records else None
+    return excerpt, excerpt.records[-1].offset if excerpt.records else None
 
 
 def _adjacent_pages(excerpt: Excerpt) -> dict[str, int | None]:
@@ -111,8 +111,8 @@ def _adjacent_pages(excerpt: Excerpt) -> dict[str, int | None]:
     if not excerpt.records:
         return {"newer": None, "older": None}
     # An unreadable batch is one item that covers the offsets up to its `last`.
-    first, last = excerpt.records[0].offset, getattr(excerpt.records[-1], "last", excerpt.records[-1].offset)
+    first_offset, last_offset = excerpt.records[0].offset, getattr(excerpt.records[-1], "last", excerpt.records[-1].offset)
     return {
-        "newer": min(last + RECORDS, excerpt.log_end - 1) if last < excerpt.log_end - 1 else None,
-        "older": first - 1 if first > excerpt.log_start else None,
+        "newer": min(last_offset + RECORDS, excerpt.log_end - 1) if last_offset < excerpt.log_end - 1 else None,
+        "older": first_offset - 1 if first_offset > excerpt.log_start else None,
     }

@@ -1,4 +1,4 @@
-"""A component of the background worker that polls the Kafka cluster and stores snapshots for the console (ADR 0031).
+"""A component of the background worker that polls the Kafka cluster and stores snapshots for the console's pages (ADR 0031).
 
 While somebody views the console, it takes two snapshots a second, or one if nothing has changed for a while. Otherwise it only
 publishes which brokers are up, for the status line of every page: each second while any page is open, and else every few seconds.
@@ -28,11 +28,10 @@ log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
 # After this long without a change, polling slows down. A broker that closes its connection is still noticed at once.
 QUIET_SECONDS, QUIET_INTERVAL_SECONDS = 5.0, 1.0
-# While a partition has no live leader, poll at this interval, but only for a limited time.
+# While a partition has no live leader, poll every HURRY_SECONDS, but for at most HURRY_SECONDS_MAX.
 HURRY_SECONDS, HURRY_SECONDS_MAX = 0.1, 3.0
 IDLE_SECONDS = 1.0  # The polling interval while pages are open, but none of the console.
-# The polling interval while no page is open. The first page that opens starts with the last published state.
-UNSEEN_SECONDS = 5.0
+UNSEEN_SECONDS = 5.0  # The polling interval while no page is open, which keeps the status line fresh for the first visitor.
 
 
 class Sampler:
@@ -44,10 +43,10 @@ class Sampler:
         self._leader_only = leader_only
         self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
         self._last: Snapshot | None = None
-        self._stored_ms = 0
-        self._changed_at = 0.0
-        self._asked_at = -math.inf
-        self._leaderless_since = 0.0
+        self._stored_ms = 0  # The wall-clock time of the last stored snapshot. The times below are monotonic.
+        self._changed_at = 0.0  # When the cluster last changed.
+        self._asked_at = -math.inf  # When `_idle` last polled the brokers.
+        self._leaderless_since = 0.0  # 0 while every partition has a live leader.
 
     def run(self, stop: threading.Event) -> None:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -61,8 +60,7 @@ class Sampler:
         async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:  # The client that polls the brokers.
             while not stop.is_set():
                 if await self._is_standby():
-                    # After a takeover, the history continues from the leader's last snapshot.
-                    self._last = None
+                    self._last = None  # If this replica takes over, `_sample` then loads the former leader's last snapshot.
                     await asyncio.sleep(IDLE_SECONDS)
                     continue
                 try:
@@ -84,15 +82,17 @@ class Sampler:
         """Publish which brokers are up if that is due, and wait. Return whether a console page wants a snapshot."""
         self._stored_ms = 0  # Makes `_sample` store its next snapshot even if nothing has changed.
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
-            return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
-        brokers, self._asked_at = {}, time.monotonic()
+            return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers=None)  # Ends early if a console page wakes it.
+        self._asked_at = time.monotonic()
+        brokers = {}
         with suppress(NoResponse):
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
     async def _sample(self, watch: Watch) -> bool:
         """Take and store one snapshot. Return whether a page wants another."""
-        began, cluster, hangs = time.monotonic(), None, False
+        started_at = time.monotonic()
+        cluster, hangs = None, False  # `hangs`: the requests timed out, as opposed to being refused.
         try:
             cluster = await watch.snapshot()
         except NoResponse as error:
@@ -101,34 +101,35 @@ class Sampler:
             self._last = self._last_stored()
         snapshot = next_snapshot(self._last, int(time.time() * 1000), cluster, hangs=hangs)
         is_new = self._last is None or has_changed(self._last, snapshot)
-        self._changed_at = began if is_new else self._changed_at
-        is_stored = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2  # Also as a heartbeat.
+        self._changed_at = started_at if is_new else self._changed_at
+        # Pages trust a stored snapshot for HELD_MS, so an unchanged one is stored again after half of that time.
+        must_store = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2
         self._last = snapshot
         brokers = {str(node_id): broker.alive for node_id, broker in snapshot.cluster.brokers.items()}
-        is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if is_stored else None, brokers)
-        self._stored_ms = snapshot.at_ms if is_stored else self._stored_ms
-        await self._pause(watch, began, snapshot.cluster)
+        is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if must_store else None, brokers)
+        self._stored_ms = snapshot.at_ms if must_store else self._stored_ms
+        await self._pause(watch, started_at, snapshot.cluster)
         return is_wanted
 
     def _last_stored(self) -> Snapshot | None:
         """Load the last snapshot of an earlier process, to continue its history."""
-        found = snapshot_store.last(self._valkey)
+        entry = snapshot_store.last(self._valkey)
         with suppress(ValueError):
-            return None if found is None else decode(found.data)
+            return None if entry is None else decode(entry.data)
         return None
 
-    async def _pause(self, watch: Watch, began: float, cluster: Cluster) -> None:
+    async def _pause(self, watch: Watch, started_at: float, cluster: Cluster) -> None:
         """Wait until the next snapshot is due. That is sooner if a broker disconnects or partitions have lost their leader."""
-        await asyncio.sleep(began + HURRY_SECONDS - time.monotonic())
-        alive = cluster.alive
-        if all(partition.leader in alive for partition in cluster.partitions.values()):
+        await asyncio.sleep(started_at + HURRY_SECONDS - time.monotonic())  # The shortest pause.
+        live_brokers = cluster.alive
+        if all(partition.leader in live_brokers for partition in cluster.partitions.values()):
             self._leaderless_since = 0.0
         elif not self._leaderless_since:
-            self._leaderless_since = began
-        if not self._leaderless_since or began - self._leaderless_since > HURRY_SECONDS_MAX:
-            interval = INTERVAL_SECONDS if began - self._changed_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
+            self._leaderless_since = started_at
+        if not self._leaderless_since or started_at - self._leaderless_since > HURRY_SECONDS_MAX:
+            interval = INTERVAL_SECONDS if started_at - self._changed_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
             with suppress(TimeoutError):
-                async with asyncio.timeout(max(0.0, began + interval - time.monotonic())):
+                async with asyncio.timeout(max(0.0, started_at + interval - time.monotonic())):
                     await watch.disturbed.wait()  # Set when a broker closes its connection.
 
 

@@ -18,7 +18,7 @@ from board_web.live.feed import CLUSTER_CHANNEL
 
 TIMEOUT_SECONDS = 2.0
 SNAPSHOTS_MAX = 1200  # Ten minutes of two snapshots a second.
-HELD_MS = 6000
+HELD_MS = 6000  # How long a stored snapshot counts as current without a newer one.
 # How long a page's request keeps the sampler active. Open pages renew it in time (`board_web.live.pages`).
 WANTED_SECONDS = 15
 # The lifetime of the key that marks the sampler as active, which it renews with each snapshot.
@@ -47,15 +47,16 @@ def newest(client: Redis) -> Stored | None:
         pipe.set(_WANTED, "", ex=WANTED_SECONDS)
         pipe.exists(_WORKING)
         pipe.xrevrange(_SNAPSHOTS, count=1)
-        _, is_working, found = pipe.execute()
+        _, is_working, entries = pipe.execute()
     if not is_working:
         with client.pipeline(transaction=False) as pipe:
             pipe.lpush(_WAKE_UP, "")  # The sampler blocks on this list in `sleep`. One element is enough to wake it.
             pipe.ltrim(_WAKE_UP, 0, 0)
             pipe.execute()
-        response: Any = client.xread({_SNAPSHOTS: found[0][0] if found else "0"}, count=1, block=WAIT_MS)
-        found = response[0][1] if response else found
-    return _stored(found)
+        last_id = entries[0][0] if entries else "0"  # An entry is (id, fields).
+        response: Any = client.xread({_SNAPSHOTS: last_id}, count=1, block=WAIT_MS)  # [(stream, entries)], or empty on timeout.
+        entries = response[0][1] if response else entries
+    return _stored(entries)
 
 
 def at(client: Redis, moment_ms: int) -> Stored | None:
@@ -83,7 +84,7 @@ def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
         if data is not None:
             pipe.xadd(_SNAPSHOTS, {"look": data}, maxlen=SNAPSHOTS_MAX)
         pipe.publish(CLUSTER_CHANNEL, json.dumps({"brokers": brokers, "look": data is not None}))
-        return bool(pipe.execute()[0])
+        return bool(pipe.execute()[0])  # The result of `exists`.
 
 
 def has_viewers(client: Redis) -> bool:

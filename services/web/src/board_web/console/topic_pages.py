@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from dataclasses import dataclass
+from functools import partial
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -40,10 +41,10 @@ class Topic:
 
 
 def topics_of(cluster: Cluster) -> list[Topic]:
-    found: dict[str, list[Partition]] = defaultdict(list)
+    partitions_by_topic: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
-        found[partition.topic].append(partition)
-    return [Topic(name, tuple(partitions)) for name, partitions in sorted(found.items())]
+        partitions_by_topic[partition.topic].append(partition)
+    return [Topic(name, tuple(partitions)) for name, partitions in sorted(partitions_by_topic.items())]
 
 
 @readable  # Admits whoever may read the console. `snapshots.shown` returns the polled state of the cluster.
@@ -59,17 +60,17 @@ def show_all(request: HttpRequest) -> HttpResponse:
 def show(request: HttpRequest, topic: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
     cluster = snapshot.cluster
-    found = next((candidate for candidate in topics_of(cluster) if candidate.name == topic), None)
-    if found is None:
+    topic_state = next((candidate for candidate in topics_of(cluster) if candidate.name == topic), None)
+    if topic_state is None:
         raise Http404
-    settings, sizes = _details(cluster, found)
-    is_large = len(found.partitions) > ROWS_MAX
-    shown = sorted(found.partitions, key=lambda partition: (is_large and partition.in_sync, partition.index))[:ROWS_MAX]
+    settings, sizes = _details(cluster, topic_state)
+    is_large = len(topic_state.partitions) > ROWS_MAX
+    row_partitions = sorted(topic_state.partitions, key=lambda row: (is_large and row.in_sync, row.index))[:ROWS_MAX]
     context = {
         "snapshot": snapshot,
-        "topic": found,
-        "rows": [(partition, sizes.get(partition.index)) for partition in shown],
-        "left_out": len(found.partitions) - len(shown),
+        "topic": topic_state,
+        "rows": [(partition, sizes.get(partition.index)) for partition in row_partitions],
+        "left_out": len(topic_state.partitions) - len(row_partitions),
         "groups": _lags(cluster, topic),
         "settings": settings,
     }
@@ -78,24 +79,22 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
 
 def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
     """Return each group that consumes the topic, with its lag there."""
-    read = {name: [position for position in group.positions if position.topic == topic] for name, group in cluster.groups.items()}
-    return [(name, total_lag(positions)) for name, positions in read.items() if positions]
+    by_group = {name: [row for row in group.positions if row.topic == topic] for name, group in cluster.groups.items()}
+    return [(name, total_lag(positions)) for name, positions in by_group.items() if positions]
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:
     """Fetch the topic's configuration and each partition's size on its leader, as far as the brokers respond."""
-    led: dict[int, list[int]] = defaultdict(list)  # The indexes of the partitions that each broker leads.
+    indexes_by_leader: dict[int, list[int]] = defaultdict(list)
     for partition in topic.partitions:
         if partition.leader is not None:
-            led[partition.leader].append(partition.index)
+            indexes_by_leader[partition.leader].append(partition.index)
 
     async def ask(connection: Connection, partitions: list[int]) -> tuple[tuple[Setting, ...], dict[int, int]]:
         settings = await topic_settings(connection, topic.name)
         return settings, await partition_bytes(connection, topic.name, partitions)
 
-    requests = [
-        (leader, lambda connection, partitions=partitions: ask(connection, partitions)) for leader, partitions in led.items()
-    ]
+    requests = [(leader, partial(ask, partitions=indexes)) for leader, indexes in indexes_by_leader.items()]
     responses = [response for response in ask_each(cluster, requests) if response is not None]
-    sizes = {index: size for _, found in responses for index, size in found.items()}
-    return (responses[0][0] if responses else None), sizes  # The configuration is that of the first response.
+    sizes = {index: size for _, leader_sizes in responses for index, size in leader_sizes.items()}
+    return (responses[0][0] if responses else None), sizes  # Each broker sends the configuration, so take the first one.

@@ -23,8 +23,7 @@ class Row:
     @property
     def age_seconds(self) -> float | None:
         began_ms = self.transaction.began_ms
-        # The coordinator's clock may be ahead of ours.
-        return None if began_ms is None else max(0, self.seen_ms - began_ms) / 1000
+        return None if began_ms is None else max(0, self.seen_ms - began_ms) / 1000  # The coordinator's clock may be ahead.
 
     @property
     def timeout_seconds(self) -> float:

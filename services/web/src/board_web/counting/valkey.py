@@ -15,8 +15,7 @@ from redis import Redis
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
-# A reader who returns within this time is not counted again.
-SEEN_SECONDS = 600
+SEEN_SECONDS = 600  # A reader who returns within this time is not counted again.
 BATCH_ARTICLES = 500
 
 # A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON.
@@ -77,11 +76,11 @@ def take(client: Redis) -> Batch | None:
     """Return the batch that was taken earlier and not dropped, or else the next one. Return None if there are no views."""
     response = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
     assert isinstance(response, list)
-    found = dict(zip(response[::2], response[1::2], strict=True))
-    if not found:
+    fields = dict(zip(response[::2], response[1::2], strict=True))  # HGETALL alternates fields and values.
+    if not fields:
         return None
-    batch_id = uuid.UUID(found.pop("id"))
-    return Batch(batch_id, {int(article_id): int(count) for article_id, count in found.items()})
+    batch_id = uuid.UUID(fields.pop("id"))
+    return Batch(batch_id, {int(article_id): int(count) for article_id, count in fields.items()})
 
 
 def drop(client: Redis, batch: Batch) -> None:

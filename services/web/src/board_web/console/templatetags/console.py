@@ -48,20 +48,22 @@ def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
 @register.inclusion_tag("console/_map.html", takes_context=True)
 def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
     """Render the table of partitions and brokers. `about` has the groups to prefer as columns, separated by spaces."""
-    request, drawn, language = context["request"], maps.draw(snapshot.cluster, topics, about.split()), get_language() or ""
+    request, language = context["request"], get_language() or ""
+    table = maps.draw(snapshot.cluster, topics, about.split())
+    earlier_maps = sum(name.startswith("map") for name in noted(request))  # `noted` names the live elements rendered so far.
     return {
         "request": request,
-        "map": drawn,
-        "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),  # noqa: S308 - _row escapes the topic
-        "listed": listed(drawn.folded),
+        "map": table,
+        "rows": mark_safe("".join(_row(row, language) for row in table.rows)),  # noqa: S308 - _row escapes the topic
+        "listed": listed(table.folded),
         "is_current": snapshot.is_current,
-        "name": f"map{sum(name.startswith('map') for name in noted(request))}",  # Numbers the maps of a page for live updates.
+        "name": f"map{earlier_maps}",  # Live updates find the element by this name, so it must be unique on the page.
     }
 
 
 @register.inclusion_tag("console/_times.html", takes_context=True)
 def time_steps(context: template.Context, snapshot: Snapshot) -> dict[str, Any]:
-    """Render the snapshot's time with links to earlier and later ones. A live page needs this tag or `time_shown`."""
+    """Render the snapshot's time with links to earlier and later ones. A live (self-updating) page needs this or `time_shown`."""
     query = context["request"].GET.copy()
     query.pop("at", None)
     is_past = "at" in context["request"].GET
@@ -75,7 +77,7 @@ def time_steps(context: template.Context, snapshot: Snapshot) -> dict[str, Any]:
         "is_past": is_past,
         "time": _time(snapshot.at_ms),
         "seen": _time(snapshot.seen_ms),
-        "earlier": at(snapshot.at_ms - STEP_MS if is_past else -STEP_MS),
+        "earlier": at(snapshot.at_ms - STEP_MS if is_past else -STEP_MS),  # A negative time is relative to now.
         "later": at(snapshot.at_ms + STEP_MS),
         "now": f"?{query.urlencode()}",
     }
@@ -100,37 +102,36 @@ def _time(at_ms: int) -> SafeString:
 @register.simple_tag
 def lag_line(snapshot: Snapshot, group: str, seconds: int = 60) -> SafeString:
     """Render a line chart of a group's lag in the last `seconds`, up to ten minutes."""
-    known = snapshot.lags.get(group, ())[-(seconds // LAG_SECONDS) :]
+    intervals = seconds // LAG_SECONDS
+    history = snapshot.lags.get(group, ())[-intervals:]
     positions = snapshot.cluster.groups[group].positions if group in snapshot.cluster.groups else ()
-    return _lag(group, known, sum(position.lag or 0 for position in positions), seconds // LAG_SECONDS, get_language() or "")
+    return _lag(group, history, sum(position.lag or 0 for position in positions), intervals, get_language() or "")
 
 
 @lru_cache(CACHE_ENTRIES)
-def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, language: str) -> SafeString:
-    """Render `spans` intervals of lag as a line in an SVG of 300 by 40. `now` is the current lag; `language` is a cache key."""
-    most, x_step = max((lag or 0 for lag in known), default=0), 300 / (spans - 1)
-    places = range(spans - len(known), spans)
-    points = [
-        f"{place * x_step:.0f},{38 - 36 * lag / most:.0f}"
-        for place, lag in zip(places, known, strict=True)
-        if most and lag is not None
-    ]
-    # Without lag the line is constant, so that the page does not change as time passes.
-    context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": most, "now": now}
+def _lag(group: str, history: tuple[int | None, ...], current_lag: int, intervals: int, language: str) -> SafeString:
+    """Render a line in an SVG of 300 by 40, with y = 38 for no lag and y = 2 for the peak. `language` is only a cache key."""
+    peak = max((lag or 0 for lag in history), default=0)
+    x_step = 300 / (intervals - 1)
+    samples = enumerate(history, intervals - len(history))  # A short history ends at the right edge too.
+    points = [f"{index * x_step:.0f},{38 - 36 * lag / peak:.0f}" for index, lag in samples if peak and lag is not None]
+    # Without any lag, draw a fixed flat line, so that the page needs no live update as time passes.
+    context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": peak, "now": current_lag}
     return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 
 @lru_cache(CACHE_ENTRIES)
 def _row(row: maps.Row, language: str) -> str:
-    """Render a row. `language` is part of the cache key. The topic's name is the only untrusted text."""
+    """Render a row. `language` is part of the cache key. Only the topic's name is untrusted. LSO: last stable offset."""
     topic = escape(row.topic)
     name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
-    records, transactions = cached_reverse("console:partition", row.topic, row.index), cached_reverse("console:transactions")
-    held = "" if row.held_at is None else f' <a class="lag" href="{transactions}">LSO&nbsp;{number(row.held_at)}</a>'
+    records_url = cached_reverse("console:partition", row.topic, row.index)
+    transactions_url = cached_reverse("console:transactions")
+    lso_link = "" if row.held_at is None else f' <a class="lag" href="{transactions_url}">LSO&nbsp;{number(row.held_at)}</a>'
     cells = (
-        f'<th scope="row"><a href="{records}">{name}·{row.index}</a></th>',
+        f'<th scope="row"><a href="{records_url}">{name}·{row.index}</a></th>',
         *(_tile(tile, _words(language)) for tile in row.tiles),
-        f'<td class="end">{"–" if row.end is None else number(row.end)}{held}</td>',
+        f'<td class="end">{"–" if row.end is None else number(row.end)}{lso_link}</td>',
         *map(_reader, row.readers),
     )
     return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))
@@ -153,13 +154,13 @@ def _tile(tile: maps.Tile | None, words: dict[str, str]) -> str:
 def _reader(reader: maps.Reader | None) -> str:
     if reader is None:
         return "<td></td>"
-    # Numbers are always in a span. A live update would reuse a bare text node for the sign, which would shift the cell.
+    # Always put the offset in a span. A live update would reuse a bare text node for the lag after it, and shift the cell.
     if reader.committed is None:
         return "<td><span>–</span></td>"
     if reader.lag is None:
         return f"<td><span>{number(reader.committed)}</span></td>"
-    kind, sign = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
-    return f'<td class="{kind}"><span>{number(reader.committed)}</span> {sign}</td>'
+    css_class, lag_text = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
+    return f'<td class="{css_class}"><span>{number(reader.committed)}</span> {lag_text}</td>'
 
 
 @register.simple_tag

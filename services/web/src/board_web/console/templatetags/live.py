@@ -19,13 +19,10 @@ from board_web.console.access import may_read
 from board_web.live.parts import KEY, Parts
 
 register = template.Library()
-# The cache size of each `memoized` tag. A full cache is emptied.
-CACHE_ENTRIES = 64
+CACHE_ENTRIES = 64  # The cache size of each `memoized` tag. A full cache is emptied.
 
 
 class LiveNode(template.Node):
-    """The `live` tag: renders an element with `data-live`, and records its content in the request for the stream."""
-
     def __init__(self, content: NodeList, element: FilterExpression, name: FilterExpression) -> None:
         self._content = content
         self._element = element

@@ -1,6 +1,7 @@
 """`manage.py tokens NAME…`: print API tokens for scripts, sample data and load tests, as JSON: {name: {id, token}}.
 
-The tokens are exempt from the posting limits. With `--ids`, a deleted account also has `left: true`.
+The tokens are exempt from the posting limits. A name without an account gets one without a password. With `--ids` the
+arguments are user ids, no account is created, and the entry of a deleted account also has `left: true`.
 """
 
 import json
@@ -20,7 +21,6 @@ MINUTES_MAX = revoking.LIFETIME_MAX // timedelta(minutes=1)
 
 
 def minutes(text: str) -> int:
-    """Parse the value of `--minutes`."""
     if not (text.isascii() and text.isdigit()) or not 1 <= int(text[:9]) <= MINUTES_MAX:  # The slice bounds the cost of `int`.
         raise ValueError(text)
     return int(text)
@@ -33,21 +33,21 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("names", nargs="+", metavar="NAME")
         parser.add_argument("--minutes", type=minutes, default=MINUTES_DEFAULT, help=f"lifetime, 1 to {MINUTES_MAX}")
-        kinds = parser.add_mutually_exclusive_group()
-        kinds.add_argument("--staff", action="store_true", help="make them staff")
+        staff_or_ids = parser.add_mutually_exclusive_group()
+        staff_or_ids.add_argument("--staff", action="store_true", help="make them staff")
         parser.add_argument("--existing", action="store_true", help="with --staff: also people who signed up themselves")
         parser.add_argument("--suspended", action="store_true", help="also people who are suspended")
         parser.add_argument("--sample", action="store_true", help="never somebody who can log in: NAME_2 in their place")
-        kinds.add_argument("--ids", action="store_true", help="the names are user ids; they need not have an account")
+        staff_or_ids.add_argument("--ids", action="store_true", help="the names are user ids; they need not have an account")
 
     def handle(self, *args: Any, **options: Any) -> None:
         lifetime = timedelta(minutes=options["minutes"])
-        found: dict[str, dict[str, Any]] = {}
+        tokens: dict[str, dict[str, Any]] = {}
         for name in options["names"]:
             if options["ids"]:
-                found[name] = {"id": name, "token": _token_of_id(name, lifetime)}
+                tokens[name] = {"id": name, "token": _token_of_id(name, lifetime)}
                 if Departure.objects.filter(user_id=int(name)).exists():  # A `Departure` is the record of a deleted account.
-                    found[name]["left"] = True
+                    tokens[name]["left"] = True
                 continue
             try:
                 if options["sample"]:  # For sample data: uses NAME_2 if a real member has the name.
@@ -59,12 +59,12 @@ class Command(BaseCommand):
             except services.NotOurs as error:  # An account with a password would have become staff.
                 text = f"{name!r} has a password, so a stranger may have signed up with this name; --existing makes them staff"
                 raise CommandError(text) from error
-            if user.is_waiting and not options["suspended"]:
+            if user.is_waiting and not options["suspended"]:  # That option allows both kinds of inactive account.
                 raise CommandError(f"{name!r} is waiting for approval; staff approve accounts at /members?show=waiting")
             if user.is_suspended and not options["suspended"]:
                 raise CommandError(f"{name!r} is {user.suspension()}")
-            found[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime, is_limited=False)}
-        self.stdout.write(json.dumps(found, ensure_ascii=False))
+            tokens[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime, is_limited=False)}
+        self.stdout.write(json.dumps(tokens, ensure_ascii=False))
 
 
 def _token_of_id(text: str, lifetime: timedelta) -> str:
