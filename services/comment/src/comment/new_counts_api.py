@@ -18,7 +18,7 @@ from comment.api import token_of
 from comment.articles import articles
 
 ITEMS_MAX = 2000
-_VISIT = f"{ID}-[0-9]{{1,14}}"  # A reader's last visit to an article: "ARTICLE_ID-MILLISECONDS".
+_VISIT = f"{ID}-[0-9]{{1,14}}"  # A reader's last visit to an article: "ARTICLE_ID-MILLISECONDS". `since` is a list of these.
 
 
 class NewCountsQuery(serializers.Serializer[Any]):
@@ -47,8 +47,9 @@ class NewCountsView(APIView):
     def get(self, request: Request) -> Response:
         """Count each writer's comments on these articles after the given times. Unreadable articles are left out."""
         visits = [visit.split("-") for visit in query_of(request, NewCountsQuery)["since"].split(",")]
-        since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
-        readable = articles.readable(since, token_of(request), scope_of(request))
-        found = selectors.counts_by_writer({article_id: since[article_id] for article_id in readable}, limit=ITEMS_MAX + 1)
-        items = [dict(zip(("article_id", "writer_id", "count"), row, strict=True)) for row in found[:ITEMS_MAX]]
-        return Response(NewsOutput({"items": items, "has_more": len(found) > ITEMS_MAX}).data)
+        since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(ms)) for article_id, ms in visits}
+        # Ask the article service which articles the caller may read. `scope_of` returns the caller's readable boards.
+        readable_ids = articles.readable(since, token_of(request), scope_of(request))
+        counts = selectors.counts_by_writer({article_id: since[article_id] for article_id in readable_ids}, limit=ITEMS_MAX + 1)
+        items = [dict(zip(("article_id", "writer_id", "count"), row, strict=True)) for row in counts[:ITEMS_MAX]]
+        return Response(NewsOutput({"items": items, "has_more": len(counts) > ITEMS_MAX}).data)

@@ -15,11 +15,11 @@ from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Resta
 from comment import events
 from comment.models import Comment, Thread
 
-TEXT = "text"  # The name under which a comment's text is compared with the log.
+TEXT = "text"  # The name of the part of a row that a `Fact` describes: here a comment's text. A count's part is `types.COMMENTS`.
 
 
 class Threads(Table):
-    """Republishes each article's comment count. The popular list ranks by the first day's count, so a recent one is sent too."""
+    """Republishes each article's comment count, and also its first day's count if recent, which the popular list ranks by."""
 
     models = (Thread,)
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED, types.COUNTED})
@@ -29,16 +29,18 @@ class Threads(Table):
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         threads = _lock_threads(logged)
-        active = [key for key, thread in threads.items() if thread.last_comment_at and is_recent(thread.last_comment_at)]
-        firsts = first_counts(Comment.objects.filter(article_id__in=active, deleted=False, hidden_reason=""), "article_id")
+        active_ids = [key for key, thread in threads.items() if thread.last_comment_at and is_recent(thread.last_comment_at)]
+        visible_comments = Comment.objects.filter(article_id__in=active_ids, deleted=False, hidden_reason="")
+        first_day_counts = first_counts(visible_comments, "article_id")
         for article_id, thread in threads.items():
             in_log = logged[article_id]
             set_versions(thread, comment_version=in_log.version_for(events.counted(thread)))
             if not thread.comment_version:  # The article has never had a comment.
                 continue
-            if first := in_log.first(types.COMMENTS, firsts.get(article_id)):
-                first_day = Thread(article_id, first.number, first.version, thread.last_comment_at)
-                yield Restated(events.counted(first_day), first.time)
+            # Take the first day's count from the log or the database, and publish it with that day's time. None if it is old.
+            if first_day := in_log.first(types.COMMENTS, first_day_counts.get(article_id)):
+                thread_on_first_day = Thread(article_id, first_day.number, first_day.version, thread.last_comment_at)
+                yield Restated(events.counted(thread_on_first_day), first_day.time)
             yield Restated(events.counted(thread))
 
 
@@ -50,23 +52,23 @@ class Comments(Table):
 
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
         texts = None if event_type == types.DELETED else comment_texts(data)
-        return Fact(int(data["comment_id"]), TEXT, texts, {"article_id": data["article_id"]})
+        return Fact(int(data["comment_id"]), TEXT, texts, keep={"article_id": data["article_id"]})
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         # Map each comment to its article. For a comment that only the log has, `fact` has saved the article's id in `keep`.
         articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
         threads = _lock_threads(set(articles.values()))
-        # Read the comments only now that their threads are locked.
-        shown = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
+        # Read the comments again under the locks of their threads, so that the texts match the threads' versions.
+        visible = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
         for comment_id, article_id in sorted(articles.items()):
             in_log, thread = logged[comment_id], threads[article_id]
-            comment = shown.get(comment_id) or Comment(id=comment_id, article_id=article_id)
-            event = events.created if comment_id in shown else events.deleted
+            comment = visible.get(comment_id) or Comment(id=comment_id, article_id=article_id)
+            make_event = events.created if comment_id in visible else events.deleted
             # `note_deletion` returns whether the log still shows this comment, which the database has deleted or hidden.
-            if comment_id in shown or in_log.note_deletion(event(comment, thread)):
-                set_versions(thread, comment_version=in_log.version_for(event(comment, thread)))
-                yield Restated(event(comment, thread))
+            if comment_id in visible or in_log.note_deletion(make_event(comment, thread)):
+                set_versions(thread, comment_version=in_log.version_for(make_event(comment, thread)))
+                yield Restated(make_event(comment, thread))
 
 
 def _lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:

@@ -39,10 +39,10 @@ def comment_create(
     """
     comment_id = next_id()
     with unit_of_work():
-        given = (article_id, parent_id, content)
-        before = claim(request_key, caller_id=writer_id, new_id=comment_id, given=given, find=_find_undeleted)
-        if before is not None:  # An earlier request with this key has created the comment.
-            return before
+        payload = (article_id, parent_id, content)
+        earlier_comment = claim(request_key, caller_id=writer_id, new_id=comment_id, given=payload, find=_find_undeleted)
+        if earlier_comment is not None:  # An earlier request with this key has created the comment.
+            return earlier_comment
         thread = thread_for_update(article_id)  # The row with the article's comment count, and the version of its events.
         # The time is taken under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
@@ -137,7 +137,6 @@ def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
 
 
 def thread_for_update(article_id: int) -> Thread:
-    """Return the article's thread, creating it if necessary, and lock it until the transaction ends."""
     Thread.objects.bulk_create([Thread(article_id=article_id)], ignore_conflicts=True)
     return Thread.objects.select_for_update().get(article_id=article_id)
 

@@ -38,8 +38,8 @@ class CommentsView(APIView):
             if reader is None:
                 raise NotAuthenticated
             selectors.require_all_of(writer_id, reader)  # Raises PermissionDenied unless the reader is that writer or staff.
-            found = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1, containing=containing)
-            items, next_cursor = page(found, size, lambda comment: str(comment.id))
+            comments = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1, containing=containing)
+            items, next_cursor = page(comments, size, lambda comment: str(comment.id))
         else:
             items, last_id = selectors.readable_comments_by(
                 writer_id=writer_id,
@@ -55,6 +55,6 @@ class CommentsView(APIView):
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
         """Delete a batch of a person's comments. For that person and staff."""
-        given = query_of(request, ReasonInput)
-        removed, remaining = moderation.comments_remove(writer_id=writer_id, by=caller_of(request), **given)
+        query = query_of(request, ReasonInput)
+        removed, remaining = moderation.comments_remove(writer_id=writer_id, by=caller_of(request), **query)
         return Response({"removed": removed, "remaining": remaining})

@@ -3,6 +3,7 @@
 A notification's cause is the article, comment or decision behind it. It is seen once it was listed, and read once it was opened.
 An entry groups ("folds") the notifications of one kind about one article. The rules are in `services` and `selectors`.
 "The worker" is this service's Kafka consumer. A `Text` is its copy of an article (or post) or comment, with the title as excerpt.
+`scope_of` returns the boards that the caller may read. `page` cuts off a page and makes its cursor; `listed` makes its JSON.
 """
 
 from collections.abc import Sequence
@@ -25,7 +26,8 @@ from notification import badges, selectors, services
 from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
 Json = dict[str, Any]
-SELECTED_MAX, MAIL_ENTRIES_MAX = 1000, 50  # The most ids or causes in one request, and the most entries in one mail.
+SELECTED_MAX = 1000  # The most ids or causes in one request.
+MAIL_ENTRIES_MAX = 50
 
 
 class ArticleOutput(serializers.Serializer[Any]):
@@ -138,9 +140,10 @@ def _readable(request: Request, among: Q = selectors.EVERYTHING) -> Q:
     return among & selectors.readable(scope_of(request), Notification.objects.filter(among, recipient_id=caller_of(request).id))
 
 
-def _article(article_id: int | None, article: Text | None, blocked: set[int], *, is_muted: bool) -> Json:
+def _article_fields(article_id: int | None, article: Text | None, blocked_ids: set[int], *, is_muted: bool) -> Json:
+    """Return the fields of `ArticleOutput`. `blocked_ids` are the users whom the caller has blocked."""
     title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
-    is_blocked = article is not None and article.writer_id in blocked
+    is_blocked = article is not None and article.writer_id in blocked_ids
     state = {"article_shown": is_shown, "article_blocked": is_blocked, "muted": is_muted}
     return {"article_id": article_id, "title": "" if is_blocked else title, **state}
 
@@ -149,12 +152,13 @@ def _comment_id(notification: Notification) -> int | None:
     return notification.text.subject_id if notification.text is not None and notification.text.is_comment else None
 
 
-def _notifications(member_id: int, found: Sequence[Notification]) -> list[Json]:
-    muted = selectors.muted_among(member_id, {row.text.article_id for row in found if row.text is not None})
-    items, blocked = [], selectors.blocked_by(member_id)
-    for row in found:
+def _notification_items(member_id: int, rows: Sequence[Notification]) -> list[Json]:
+    muted_ids = selectors.muted_among(member_id, {row.text.article_id for row in rows if row.text is not None})
+    blocked_ids = selectors.blocked_by(member_id)
+    items = []
+    for row in rows:
         article_id = row.text.article_id if row.text is not None else None
-        item = _article(article_id, row.article, blocked, is_muted=article_id in muted)
+        item = _article_fields(article_id, row.article, blocked_ids, is_muted=article_id in muted_ids)
         excerpt = row.text.excerpt if row.text is not None and row.text.is_comment and item["article_shown"] else ""
         item |= {
             "comment_id": _comment_id(row),
@@ -167,8 +171,8 @@ def _notifications(member_id: int, found: Sequence[Notification]) -> list[Json]:
     return items
 
 
-def _entries(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
-    newest = _notifications(member_id, [entry.newest for entry in entries])
+def _entry_items(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
+    newest = _notification_items(member_id, [entry.newest for entry in entries])
     return [
         item
         | {"count": entry.count, "actor_count": entry.actors, "first_comment_id": _comment_id(entry.first), "seen": entry.is_seen}
@@ -176,15 +180,16 @@ def _entries(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
     ]
 
 
-class OwnView(APIView):
+class OwnView(APIView):  # The base of the views that serve only the signed-in caller's own data.
     permission_classes = (IsAuthenticated,)
 
     def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
-        """Serialize `body`, blanking the texts of private articles. While the worker lags, any may be deleted: all are null."""
-        body["delayed"], items = badges.is_delayed(), body.get("items", [body])  # A body without `items` is one item.
-        readable = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
+        """Serialize `body`, and blank the texts of private articles. A lagging worker may miss deletions: then null all texts."""
+        body["delayed"] = badges.is_delayed()
+        items = body.get("items", [body])  # A body without `items` is one item.
+        readable_ids = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
         for item in items:
-            if item["article_id"] not in readable:
+            if item["article_id"] not in readable_ids:
                 item.update(title="", excerpt="", article_shown=False, article_blocked=False)
             if body["delayed"]:
                 item["title"] = item["excerpt"] = None
@@ -199,9 +204,9 @@ class NotificationsView(OwnView):
         readable = _readable(request)
         # Count first, so that `up_to` does not cover a notification that arrives after the list was read.
         counts = selectors.counts(member_id, readable)
-        found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1, only=readable)
-        entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
-        body = listed(_entries(member_id, entries), next_cursor) | counts
+        candidates = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1, only=readable)
+        entries, next_cursor = page(candidates, query["page_size"], lambda entry: entry.position)
+        body = listed(_entry_items(member_id, entries), next_cursor) | counts
         return self.respond(EntryListOutput, body)
 
 
@@ -210,9 +215,9 @@ class CausesView(OwnView):
     def get(self, request: Request) -> Response:
         """List notifications ungrouped, newest first, including muted and blocked ones. Reports and applicants are left out."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
-        found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
-        items, next_cursor = page(found, query["page_size"], lambda notification: str(notification.id))
-        return self.respond(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
+        rows = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
+        items, next_cursor = page(rows, query["page_size"], lambda notification: str(notification.id))
+        return self.respond(CauseListOutput, listed(_notification_items(member_id, items), next_cursor))
 
 
 class CountsView(OwnView):
@@ -223,7 +228,7 @@ class CountsView(OwnView):
 
 
 class MarkView(OwnView):
-    as_read = False
+    as_read = False  # One route marks as seen, and another one sets this to mark as read.
 
     @extend_schema(request=MarkInput, responses=CountsOutput)
     def post(self, request: Request) -> Response:
@@ -238,7 +243,7 @@ class ReadView(OwnView):
     def put(self, request: Request, notification_id: int) -> Response:
         """Mark a notification as read, together with the earlier ones of its group."""
         member_id = caller_of(request).id
-        (entry,) = _entries(member_id, [services.read(member_id, notification_id, _readable(request))])
+        (entry,) = _entry_items(member_id, [services.read(member_id, notification_id, _readable(request))])
         return self.respond(EntryOutput, entry | {"seen": True, "read": True})
 
 
@@ -247,10 +252,10 @@ class MutesView(OwnView):
     def get(self, request: Request) -> Response:
         """The muted articles, the newest first."""
         query = query_of(request, IdQuery)
-        found = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
-        ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
+        rows = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        ids, next_cursor = page([mute.article_id for mute in rows], query["page_size"], str)
         articles, blocked = selectors.articles(ids), selectors.blocked_by(caller_of(request).id)
-        items = [_article(article_id, articles.get(article_id), blocked, is_muted=True) for article_id in ids]
+        items = [_article_fields(article_id, articles.get(article_id), blocked, is_muted=True) for article_id in ids]
         return self.respond(MuteListOutput, listed(items, next_cursor))
 
 
@@ -261,7 +266,7 @@ class MuteView(OwnView):
     def get(self, request: Request, article_id: int) -> Response:
         is_muted = bool(selectors.muted_among(caller_of(request).id, [article_id]))
         article, blocked = selectors.articles([article_id]).get(article_id), selectors.blocked_by(caller_of(request).id)
-        return self.respond(ArticleOutput, _article(article_id, article, blocked, is_muted=is_muted))
+        return self.respond(ArticleOutput, _article_fields(article_id, article, blocked, is_muted=is_muted))
 
     @extend_schema(request=None, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
@@ -303,7 +308,7 @@ class SelectionView(OwnView):
             entries = selectors.entries(member_id, after=None, limit=MAIL_ENTRIES_MAX, only=only)
         else:
             entries = selectors.unfolded(member_id, limit=MAIL_ENTRIES_MAX, only=only)
-        return self.respond(EntryListOutput, listed(_entries(member_id, entries), None) | selectors.counts(member_id, only))
+        return self.respond(EntryListOutput, listed(_entry_items(member_id, entries), None) | selectors.counts(member_id, only))
 
 
 class FollowsView(OwnView):
@@ -311,12 +316,12 @@ class FollowsView(OwnView):
     def get(self, request: Request) -> Response:
         """What the caller has chosen to follow or not to follow, the latest first. Automatic follows are not listed."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
-        found = selectors.follows(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
-        follows, next_cursor = page(found, query["page_size"], lambda follow: str(follow.id))
+        rows = selectors.follows(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        follows, next_cursor = page(rows, query["page_size"], lambda follow: str(follow.id))
         ids = [follow.article_id for follow in follows if follow.article_id]
         articles, muted, blocked = selectors.articles(ids), selectors.muted_among(member_id, ids), selectors.blocked_by(member_id)
-        items = [
-            _article(follow.article_id, articles.get(follow.article_id or 0), blocked, is_muted=follow.article_id in muted)
+        items = [  # The follow of a board has no article. No article has the id 0, so its article fields are empty.
+            _article_fields(follow.article_id, articles.get(follow.article_id or 0), blocked, is_muted=follow.article_id in muted)
             | {"board_id": follow.board_id, "following": follow.is_following, "since": follow.since}
             for follow in follows
         ]
@@ -326,7 +331,7 @@ class FollowsView(OwnView):
 class FollowView(OwnView):
     """Whether the caller follows an article (all of its comments) or a board (all of its new posts)."""
 
-    kind = ARTICLE
+    kind = ARTICLE  # The route for boards overrides this.
 
     @extend_schema(responses=FollowingOutput)
     def get(self, request: Request, subject_id: int) -> Response:

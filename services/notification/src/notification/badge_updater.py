@@ -31,9 +31,8 @@ ALIVE_SECONDS = 12  # A heartbeat expires in Valkey after this time.
 RETRY_SECONDS = 1.0
 # The consumer counts as behind if a partition's lag exceeds LAG_MAX records, or if it reports no progress for this long.
 LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
-# The pause after an update, so that a burst of changes is published as one batch.
-PAUSE_SECONDS = 0.1
-# The interval of the full comparison. It catches changes without an event: rows expire, and Valkey may lose its last second.
+PAUSE_SECONDS = 0.1  # The pause after an update, so that a burst of changes is published as one batch.
+# The interval of the full comparison. It catches changes without an event: expired rows, and writes that Valkey lost in a crash.
 COMPARE_SECONDS = 600.0
 
 
@@ -44,35 +43,38 @@ class BadgeUpdater:
 
     def __init__(self) -> None:
         self._pruning = Pruning(RETENTION, {Notification: "at", Decision: "at", Broadcast: "at"})
-        self._heartbeat_at = self._compared_at = -math.inf
+        self._heartbeat_at = self._compared_at = -math.inf  # Times of the last runs. Minus infinity makes the next one due.
         self._last_error: str | None = None
-        self._current_at, self._reported_state = -math.inf, b""  # When the consumer was last up to date; the last state sent.
+        self._current_at = -math.inf  # When the consumer last reported that it is up to date.
+        self._reported_state = b""  # The state in the last heartbeat.
         self._fetched: set[Partition] = set()  # The assigned partitions whose end offset is known.
-        self._assigned: set[Partition] = set()
+        self._assigned_partitions: set[Partition] = set()
         self._worker_id = uuid.uuid4().hex
-        self._to_compare: list[int] = []  # The members that the running full comparison has yet to check.
+        self._ids_to_compare: list[int] = []  # The members that the running full comparison has yet to check.
         self._policy_key = ""  # Identifies the reading policy at the last full comparison.
 
     def record_consumer_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """Record whether the consumer is up to date. The signal `progressed` calls this in the consumer's thread."""
-        # Until a partition's first fetch, its end offset is reported as equal to the position, which would look like no lag.
+        # Until its first fetch, a partition reports its position as its end offset. So trust the lag only of fetched partitions.
         fetched = {key for key, state in progress.items() if state.is_at_end or state.end > state.position}
         self._fetched = fetched | (self._fetched & progress.keys())
         is_current = all(key in self._fetched and state.end - state.position <= LAG_MAX for key, state in progress.items())
         self._current_at = time.monotonic() if progress and is_current else -math.inf
-        if progress.keys() - self._assigned:
-            # The previous owner of these partitions may have died after a commit and before updating the badges.
+        if progress.keys() - self._assigned_partitions:
+            # A new partition's previous owner may have died between a commit and its badge update, so compare all badges now.
             self._compared_at = -math.inf
-        self._assigned = set(progress)
+        self._assigned_partitions = set(progress)
         if self._state() != self._reported_state:
-            badges.changed_members.wake()
+            badges.changed_members.wake()  # Makes `run` send the new state at once.
 
     def _state(self) -> bytes:
-        if not self._assigned:
+        if not self._assigned_partitions:
             return b""  # The state of a worker without partitions.
         return badges.CURRENT if time.monotonic() - self._current_at < PROGRESS_TIMEOUT_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
+        """Loop until `stop`. `take` waits for changed members, at most until the next heartbeat, and not during a comparison."""
+
         def wake_on_stop() -> None:
             stop.wait()
             badges.changed_members.wake()
@@ -85,8 +87,8 @@ class BadgeUpdater:
             if self._last_error or member_ids:
                 stop.wait(RETRY_SECONDS if self._last_error else PAUSE_SECONDS)
             until_heartbeat = max(0.0, self._heartbeat_at + HEARTBEAT_SECONDS - time.monotonic())
-            member_ids = badges.changed_members.take(0.0 if self._to_compare else until_heartbeat)
-        with suppress(RedisError):  # On shutdown, withdraw this worker's heartbeat. The last worker also deletes the key ALIVE.
+            member_ids = badges.changed_members.take(0.0 if self._ids_to_compare else until_heartbeat)
+        with suppress(RedisError):  # Withdraw the heartbeat. The last worker also deletes ALIVE, which says that a worker runs.
             badges.report_state(self._worker_id, b"", ALIVE_SECONDS)
             if not badges.valkey().exists(badges.WORKERS):
                 badges.valkey().delete(badges.ALIVE)
@@ -96,22 +98,23 @@ class BadgeUpdater:
             badges.publish_counts(member_ids)
             if time.monotonic() - self._heartbeat_at >= HEARTBEAT_SECONDS or self._state() != self._reported_state:
                 self._send_heartbeat()
-            badges.publish_counts(self._to_compare[: badges.BATCH])
-            del self._to_compare[: badges.BATCH]
-        except (RedisError, Error, Unavailable) as error:
+            badges.publish_counts(self._ids_to_compare[: badges.BATCH])
+            del self._ids_to_compare[: badges.BATCH]
+        except (RedisError, Error, Unavailable) as error:  # Valkey, the database or the source of the reading policy is down.
             if self._last_error is None:
                 log.warning("badges are not updated: %s", error)
-            self._last_error, self._heartbeat_at, self._compared_at = str(error), -math.inf, -math.inf
+            self._last_error = str(error)
+            self._heartbeat_at = self._compared_at = -math.inf  # Updates may be lost, so the next round compares all badges.
             connection.close()
         else:
             self._last_error = None
 
     def _send_heartbeat(self) -> None:
         self._heartbeat_at, self._reported_state = time.monotonic(), self._state()
-        was_alive = badges.report_state(self._worker_id, self._reported_state, ALIVE_SECONDS)
-        policy_key = lease.scope(MEMBERS).cache_key
+        was_alive = badges.report_state(self._worker_id, self._reported_state, ALIVE_SECONDS)  # False if Valkey lost its keys.
+        policy_key = lease.scope(MEMBERS).cache_key  # `lease` caches the reading policy. The key changes with what members read.
         if not was_alive or policy_key != self._policy_key or self._heartbeat_at - self._compared_at >= COMPARE_SECONDS:
-            self._to_compare = list(badges.members_with_badges())
+            self._ids_to_compare = list(badges.members_with_badges())
             self._compared_at, self._policy_key = self._heartbeat_at, policy_key
         self._pruning.prune_if_due()
 

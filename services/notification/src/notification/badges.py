@@ -1,7 +1,7 @@
 """Publishes each member's badge (the count of unseen notifications) in Valkey, where the web service reads it.
 
-Invariant: an older count never replaces a newer one. A publisher first takes a sequence number and then counts. So the count with
-the highest number includes every transaction that was committed before any of the publishers began.
+Invariant: an older count never replaces a newer one. A publisher first takes a sequence number and then counts, and Valkey keeps
+the count with the highest number. That publisher began last, so it has seen every change that the other publishers report.
 """
 
 import logging
@@ -23,11 +23,11 @@ log = logging.getLogger(__name__)
 # A hash from member id to count, without zeros, and a pub/sub channel that gets the message "MEMBER COUNT" for each change.
 COUNTS = CHANNEL = "notification:unseen"
 # Likewise a hash and a channel, with each member's Bloom filter of the posts with unread notifications: an integer whose bit
-# `article id % FILTER_BITS` is set for each. A post page asks this service only if its bit is set.
+# `article id % FILTER_BITS` is set for each. A post's page asks this service to mark notifications read only if its bit is set.
 THREADS, FILTER_BITS = "notification:threads", 509
 # The last sequence number that was taken, and a hash from member id to the sequence number of the stored count.
 SEQUENCE, MEMBER_SEQUENCES = "notification:drawn", "notification:numbers"
-# A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
+# The heartbeats of the workers (Kafka consumers) that have partitions: a sorted set of "STATE WORKER", scored by expiry time.
 WORKERS = "notification:workers"
 ALIVE = "notification:alive"  # This key exists while a worker runs. Its value is CURRENT, or BEHIND while any worker lags.
 CURRENT, BEHIND = b"current", b"behind"
@@ -36,7 +36,8 @@ BATCH = 200
 # An update must stay cheap for a member who never reads. Beyond BACKLOG unread notifications, the count is capped at COUNT_MAX,
 # which pages show as "99+", and all bits of the filter are set.
 BACKLOG, COUNT_MAX = 500, 100
-# Lua. ARGV is a sequence number, then (member, count, filter) triples. A member is skipped if a higher number is already stored.
+# Lua. KEYS are COUNTS, MEMBER_SEQUENCES and THREADS.
+# ARGV is a sequence number, then (member, count, filter) triples. A member is skipped if a higher number is already stored.
 _PUBLISH_COUNTS = """
 local function update(key, member, value)
   if (redis.call('HGET', key, member) or '0') ~= value then
@@ -88,15 +89,14 @@ class ChangedMembers:
         """Wait for a change, a call of `wake` or the timeout. Then remove and return all ids."""
         with self._changed:
             self._changed.wait_for(lambda: self._ids or self._is_woken, timeout_seconds)
-            taken, self._ids, self._is_woken = self._ids, set(), False
-        return taken
+            member_ids, self._ids, self._is_woken = self._ids, set(), False
+        return member_ids
 
 
 changed_members = ChangedMembers()
 
 
 def mark_changed(member_id: int) -> None:
-    """Queue an update of the member's badge for when the current transaction commits."""
     transaction.on_commit(partial(changed_members.add, member_id))
 
 
@@ -117,14 +117,14 @@ def valkey() -> Redis:
 def publish_counts(member_ids: Collection[int]) -> None:
     """Write these members' counts to Valkey. Raises RedisError, DatabaseError or Unavailable if a dependency fails."""
     ids = sorted(member_ids)
-    for first in range(0, len(ids), BATCH):
-        sequence, batch = valkey().incr(SEQUENCE), ids[first : first + BATCH]
-        backlogged = selectors.with_backlog(batch, BACKLOG)
-        others = [member_id for member_id in batch if member_id not in backlogged]
-        counts = selectors.unseen_counts(others)
-        counts |= {member_id: selectors.unseen_count_up_to(member_id, COUNT_MAX) for member_id in backlogged}
-        threads = _thread_filters(others) | dict.fromkeys(backlogged, (1 << FILTER_BITS) - 1)
-        values = (str(part) for member_id in batch for part in (member_id, counts.get(member_id, 0), threads[member_id]))
+    for start in range(0, len(ids), BATCH):
+        sequence, batch = valkey().incr(SEQUENCE), ids[start : start + BATCH]
+        backlogged_ids = selectors.with_backlog(batch, BACKLOG)
+        other_ids = [member_id for member_id in batch if member_id not in backlogged_ids]
+        counts = selectors.unseen_counts(other_ids)
+        counts |= {member_id: selectors.unseen_count_up_to(member_id, COUNT_MAX) for member_id in backlogged_ids}
+        filters = _thread_filters(other_ids) | dict.fromkeys(backlogged_ids, (1 << FILTER_BITS) - 1)  # All bits are set.
+        values = (str(part) for member_id in batch for part in (member_id, counts.get(member_id, 0), filters[member_id]))
         valkey().eval(_PUBLISH_COUNTS, 3, COUNTS, MEMBER_SEQUENCES, THREADS, str(sequence), *values)
 
 
@@ -144,7 +144,6 @@ def members_with_badges() -> set[int]:
 
 
 def publish_all_counts() -> None:
-    """Correct every count that differs. It raises the same errors as `publish_counts`."""
     publish_counts(members_with_badges())
 
 

@@ -2,8 +2,8 @@
 
 The inbox (`servicekit.inbox`) calls each handler in the transaction that also stores the consumer's offset. A handler stores the
 event's data, unless a newer version is known, and `notifying` then creates the missing notifications. So the result depends
-neither on the order between partitions nor on duplicates. Event ids cannot ensure that, because the services sometimes
-republish their whole state under new event ids. A `Text` is this service's copy of an article or a comment.
+neither on the order between partitions nor on duplicates. Deduplicating by event id would not do, because the services
+sometimes republish their whole state under new event ids. A `Text` is this service's copy of an article or a comment.
 """
 
 from collections.abc import Callable
@@ -45,7 +45,7 @@ HANDLERS: dict[str, Handler] = {}
 before_handlers.connect(locking.lock_for)  # Each transaction first locks the articles that its events concern.
 
 
-def _on(*types: str) -> Callable[[Effect], Effect]:
+def _on(*types: str) -> Callable[[Effect], Effect]:  # Registers a handler for these event types, and passes it a `Notifier`.
     def register(effect: Effect) -> Effect:
         for name in types:
             HANDLERS[name] = handles(name, topic=CATALOG[name].topic)(lambda event: effect(event, notifying.make_notifier()))
@@ -54,8 +54,7 @@ def _on(*types: str) -> Callable[[Effect], Effect]:
     return register
 
 
-def text_key(event: Envelope) -> str:
-    """Return the key of the `Text` (an article or a comment) that the event is about."""
+def text_key(event: Envelope) -> str:  # The key of the event's `Text`, such as "comment:17".
     return key_of(COMMENT, event.data["comment_id"]) if "comment_id" in event.data else key_of(ARTICLE, event.subject)
 
 
@@ -65,23 +64,22 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     data, key, version = event.data, text_key(event), event.aggregateversion or 0
     stored = next(iter(where(Text, '"key" = %s', key)), None)
     text = stored or Text(key=key, article_id=int(data["article_id"]))
-    before, is_writer_new = (
-        (text.version, text.is_shown, text.excerpt, text.board_id),
-        text.writer_id is None and "writer_id" in data,
-    )
-    was_shown, is_moved = text.is_shown, not is_writer_new and _is_move(text, event)
-    if is_writer_new:
+    old_values = (text.version, text.is_shown, text.excerpt, text.board_id)
+    reveals_writer = text.writer_id is None and "writer_id" in data  # Whether this is the first event that names the writer.
+    was_shown = text.is_shown
+    is_moved = not reveals_writer and _is_move(text, event)
+    if reveals_writer:
         text.writer_id, text.created_at = int(data["writer_id"]), datetime.fromisoformat(data["created_at"])
         text.parent = key_of(COMMENT, data["parent_id"]) if data.get("parent_id") else ""
     if version >= text.version:
         text.version = version
         _update_content(text, event, notifier, is_new=stored is None)
     # Most republished texts are unchanged, and need no write.
-    if is_writer_new or before != (text.version, text.is_shown, text.excerpt, text.board_id):
+    if reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
         text.save(force_insert=stored is None)
     notifier.sync_notifications(text, is_new=stored is None)
-    if is_writer_new:
-        notifier.sync_dependents(text)
+    if reveals_writer:
+        notifier.sync_dependents(text)  # Handles the comments and decisions that arrived before this text.
         notifier.notify_followers(text, data.get("board_id", ""))
     if is_moved:
         notifier.notify_of_move(text, event.time)
@@ -91,44 +89,45 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
 
 
 def _is_move(text: Text, event: Envelope) -> bool:
-    """Whether the event moves a known article to another board. A move while it is hidden counts when it is restored."""
+    """Whether the event moves a known article to another board. A hidden article's move is detected when it is shown again."""
     data = event.data
     if event.type != article.UPDATED or (event.aggregateversion or 0) <= text.version:
         return False
     if text.board_id is not None:
         return text.board_id != int(data["board_id"])
-    # The former board is unknown. A move is the only change of a visible article that leaves `modified_at` as it was.
+    # Old rows have no board. An edit sets `modified_at` to the event's time and a move does not, so a later event is a move.
     return text.is_shown and event.republished is None and event.time > datetime.fromisoformat(data["modified_at"])
 
 
 def _update_content(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool) -> None:
+    """Set the text's visibility, board and excerpt, and store its @mentions. A deleted or hidden text has no "content"."""
     data = event.data
-    has_content = "content" in data and not notifier.has_left(text.writer_id)
+    has_content = "content" in data and not notifier.has_left(text.writer_id)  # `has_left`: the account is deleted.
     # The article of a deleted account stays visible, because it has the comments of others.
     text.is_shown = has_content if text.is_comment else "content" in data
     if text.is_shown and not text.is_comment:
         text.board_id = int(data["board_id"])
     text.excerpt = (data.get("title") or excerpt(data["content"])) if has_content else ""
     words = mentions.words_in(f"{data.get('title', '')}\n\n{data['content']}") if has_content else []
-    known = set() if is_new else {mention.word for mention in where(Mention, "text_id = %s", text.key)}
-    if gone := known - set(words):
-        text.mentions.filter(word__in=gone).delete()
-    if added := [word for word in words if word not in known]:
+    stored_words = set() if is_new else {mention.word for mention in where(Mention, "text_id = %s", text.key)}
+    if removed_words := stored_words - set(words):
+        text.mentions.filter(word__in=removed_words).delete()
+    if new_words := [word for word in words if word not in stored_words]:
         at = datetime.fromisoformat(data.get("modified_at") or data["created_at"])
-        Mention.objects.bulk_create(_resolve_members([Mention(text_id=text.key, word=word, at=at) for word in added]))
+        Mention.objects.bulk_create(_resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words]))
 
 
-def _resolve_members(found: list[Mention]) -> list[Mention]:
+def _resolve_members(mention_rows: list[Mention]) -> list[Mention]:
     """Set each mention's `member_id` by the longest matching name. Members who joined after the mention do not match."""
-    names = [mentions.names_in(mention.word) for mention in found]
+    names = [mentions.names_in(mention.word) for mention in mention_rows]  # What each word may stand for, longest first.
     members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
     by_name: dict[str, list[Member]] = {}
     for member in members:
-        by_name.setdefault(member.name, []).insert(0, member)
-    for mention, candidates in zip(found, names, strict=True):
+        by_name.setdefault(member.name, []).insert(0, member)  # A name can be reused, so its latest holder comes first.
+    for mention, candidates in zip(mention_rows, names, strict=True):
         matches = (member for name in candidates for member in by_name.get(name, ()))
         mention.member_id = next((member.id for member in matches if member.joined_at and member.joined_at <= mention.at), None)
-    return found
+    return mention_rows
 
 
 @_on(article.DECIDED, comment.DECIDED)
@@ -155,12 +154,14 @@ def decision_made(event: Envelope, notifier: Notifier) -> None:
 @_on(user.CREATED)
 def member_joined(event: Envelope, notifier: Notifier) -> None:
     data = event.data
-    name, joined_at = mentions.fold(data["name"])[:NAME_MAX], datetime.fromisoformat(data["created_at"])
-    member, known = Member(int(event.subject), name, joined_at, data["version"]), notifier.find_member(int(event.subject))
-    if known is not None and known.version > member.version:
+    name = mentions.fold(data["name"])[:NAME_MAX]  # Normalized like the words of mentions.
+    joined_at = datetime.fromisoformat(data["created_at"])
+    member = Member(int(event.subject), name, joined_at, data["version"])
+    stored_member = notifier.find_member(int(event.subject))
+    if stored_member is not None and stored_member.version > member.version:
         return
     notifier.save_member(member)
-    if known is not None and (known.name, known.joined_at) == (name, joined_at):
+    if stored_member is not None and (stored_member.name, stored_member.joined_at) == (name, joined_at):
         return
     # Notifications of what happened before the account was created count as read.
     if Notification.objects.filter(recipient_id=member.id, at__lt=joined_at).update(is_seen=True, is_read=True):
@@ -174,10 +175,10 @@ def member_joined(event: Envelope, notifier: Notifier) -> None:
 
 @_on(user.DELETED)
 def member_left(event: Envelope, notifier: Notifier) -> None:
-    known = notifier.find_member(int(event.subject))
-    if known is None or known.version <= event.data["version"]:
+    stored_member = notifier.find_member(int(event.subject))
+    if stored_member is None or stored_member.version <= event.data["version"]:
         notifier.save_member(Member(int(event.subject), name="", joined_at=None, version=event.data["version"]))
-        if known is None or not known.has_left:
+        if stored_member is None or not stored_member.has_left:
             erase_member(int(event.subject))
 
 
@@ -194,6 +195,6 @@ def erase_member(member_id: int) -> None:
     Mute.objects.filter(member_id=member_id).delete()
     Block.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
     Mention.objects.filter(text__writer_id=member_id).delete()
-    written = Text.objects.filter(writer_id=member_id)
-    written.update(excerpt="")
-    written.filter(key__startswith=COMMENT).update(is_shown=False)
+    texts = Text.objects.filter(writer_id=member_id)
+    texts.update(excerpt="")
+    texts.filter(key__startswith=COMMENT).update(is_shown=False)

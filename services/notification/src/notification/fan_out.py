@@ -26,10 +26,10 @@ from notification.models import ARTICLE, Broadcast, Kind, Notification, Priority
 
 INTERVAL_SECONDS = 0.5
 RECIPIENTS_PER_TRANSACTION, BROADCASTS_PER_TURN = 200, 20
-# The mails of a broadcast with more recipients than this get bulk priority, and wait behind personal ones.
-PERSONAL_MAX = 20
+PERSONAL_MAX = 20  # The mails of a broadcast with more recipients than this get bulk priority, and wait behind personal ones.
 _FOLLOWS = "SELECT member_id FROM follow WHERE subject = %s AND is_following AND since <= %s"
 _HAS_WRITTEN = 'SELECT writer_id FROM "text" WHERE article_id = %s AND created_at <= %s'
+# The members who have unfollowed the thread, who began to follow it only after the comment, or who have muted it.
 _HAS_OPTED_OUT = """SELECT member_id FROM follow WHERE subject = %s AND (NOT is_following OR since > %s)
     UNION SELECT member_id FROM mute WHERE article_id = %s"""
 
@@ -42,25 +42,26 @@ def start_broadcast(broadcast: Broadcast) -> None:
 
 def readable_by_members(article_ids: Collection[int]) -> set[int]:
     """Return the ids of the posts that all members may read now. Raises Unavailable if the reading policy is unknown."""
-    readable = lease.scope(MEMBERS).readable(article_ids)
-    if readable != set(article_ids):
+    readable_ids = lease.scope(MEMBERS).readable(article_ids)
+    if readable_ids != set(article_ids):
         # The cached policy may predate a move of the post to another board, and a skipped recipient is never retried. Refresh it.
         lease.expire()
-        readable = lease.scope(MEMBERS).readable(article_ids)
-    return readable
+        readable_ids = lease.scope(MEMBERS).readable(article_ids)
+    return readable_ids
 
 
 def has_unnotified_readers(notice: Broadcast, now: datetime) -> bool:
     """Whether a finished notice has missed members who may now read its post. Raises Unavailable if the policy is unknown."""
     if notice.after_id is not None:
         return False
-    is_for_staff, repeated = not readable_by_members([notice.article_id]), copy(notice)
-    repeated.after_id = 0  # Try an unsaved copy of the notice from the start, to see whether it would find a recipient.
+    is_for_staff = not readable_by_members([notice.article_id])
+    trial = copy(notice)  # Restart an unsaved copy of the notice, to see whether it would find a recipient.
+    trial.after_id = 0
     notified_members = Notification.objects.filter(cause=notice.cause).exclude(recipient_id__in=Staff.objects.values("id"))
     # Members who joined after the notice was sent are recipients only if it has so far reached nobody but staff.
     if not is_for_staff and not notified_members.exists():
-        repeated.at = now
-    return bool(_recipients(repeated, limit=1, is_for_staff=is_for_staff))
+        trial.at = now
+    return bool(_recipients(trial, limit=1, is_for_staff=is_for_staff))
 
 
 def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list[int]:
@@ -71,10 +72,10 @@ def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list
         "id > %s AND id <> %s AND name <> '' AND joined_at <= %s": (broadcast.after_id, broadcast.actor_id, at),
         "NOT EXISTS (SELECT 1 FROM notification WHERE cause = %s AND recipient_id = member.id)": (broadcast.cause,),
     }
-    if broadcast.kind == Kind.POST:
+    if broadcast.kind == Kind.POST:  # A new post goes to the followers of its board, which is `subject`.
         conditions[f"id IN ({_FOLLOWS})"] = subject, at
         conditions["id NOT IN (SELECT member_id FROM mute WHERE article_id = %s)"] = (article_id,)
-    elif broadcast.kind == Kind.THREAD:
+    elif broadcast.kind == Kind.THREAD:  # A new comment goes to the followers of its post, and to all who have written there.
         conditions[f"id IN ({_FOLLOWS} UNION {_HAS_WRITTEN})"] = subject, at, article_id, at
         conditions[f"id NOT IN ({_HAS_OPTED_OUT})"] = subject, at, article_id
     if is_for_staff:
@@ -85,10 +86,10 @@ def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list
 
 def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
     """Notify the next recipients in one transaction, and return them."""
-    article, is_notice = key_of(ARTICLE, broadcast.article_id), broadcast.kind == Kind.NOTICE
+    article_key, is_notice = key_of(ARTICLE, broadcast.article_id), broadcast.kind == Kind.NOTICE
     with write_lock(), transaction.atomic():
-        locking.lock_article(article)
-        # Another worker may have handled this batch, or a move of the post may have restarted the broadcast.
+        locking.lock_article(article_key)
+        # Another worker may have handled this batch, or a move of the post may have restarted the broadcast. Then do nothing.
         stored = where(Broadcast, "cause = %s AND after_id = %s", broadcast.cause, broadcast.after_id)
         if not stored or stored[0].at != broadcast.at:
             return []
@@ -101,15 +102,15 @@ def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
                 at=broadcast.at,
                 # A notice comes from staff as a whole, so blocking one of them does not hide it.
                 actor_id=None if is_notice else broadcast.actor_id,
-                text_id=article if is_notice else broadcast.cause,
-                article_id=article,
+                text_id=article_key if is_notice else broadcast.cause,
+                article_id=article_key,
                 mail_priority=Priority.BULK if broadcast.after_id or len(member_ids) > PERSONAL_MAX else Priority.PERSONAL,
             )
             for member_id in member_ids
         )
         broadcast.after_id = member_ids[-1] if len(member_ids) == RECIPIENTS_PER_TRANSACTION else None
         if broadcast.after_id is None and not is_notice:
-            broadcast.delete()
+            broadcast.delete()  # Only a notice's row stays, as the record that the post was announced.
         else:
             broadcast.save(update_fields=["after_id"])
     return member_ids
@@ -124,20 +125,21 @@ class FanOut(Periodic):
         super().__init__(INTERVAL_SECONDS, errors=(Unavailable,))
 
     def run_once(self, stop: threading.Event) -> bool:
-        waiting = where(Broadcast, "after_id IS NOT NULL ORDER BY after_id, at LIMIT %s", BROADCASTS_PER_TURN)
-        if not waiting:
+        """Advance the least advanced broadcasts by one batch each, and return whether work may be left."""
+        broadcasts = where(Broadcast, "after_id IS NOT NULL ORDER BY after_id, at LIMIT %s", BROADCASTS_PER_TURN)
+        if not broadcasts:
             return False
-        if any(broadcast.kind == Kind.NOTICE and broadcast.after_id == 0 for broadcast in waiting):
-            # The cached policy may not know the post's board yet, and members would get a notice that they cannot read.
+        if any(broadcast.kind == Kind.NOTICE and broadcast.after_id == 0 for broadcast in broadcasts):
+            # A stale policy may miss that the post is private, and members would get a notice that they cannot read. Refresh it.
             lease.expire()
-        for_members = readable_by_members([broadcast.article_id for broadcast in waiting])
-        notified: set[int] = set()
+        public_ids = readable_by_members([broadcast.article_id for broadcast in broadcasts])
+        notified_ids: set[int] = set()
         try:
-            for broadcast in waiting:
-                notified.update(_advance(broadcast, is_for_staff=broadcast.article_id not in for_members))
+            for broadcast in broadcasts:
+                notified_ids.update(_advance(broadcast, is_for_staff=broadcast.article_id not in public_ids))
         finally:
-            _update_badges(notified)
-        return len(waiting) == BROADCASTS_PER_TURN or any(broadcast.after_id is not None for broadcast in waiting)
+            _update_badges(notified_ids)
+        return len(broadcasts) == BROADCASTS_PER_TURN or any(broadcast.after_id is not None for broadcast in broadcasts)
 
 
 def _update_badges(member_ids: set[int]) -> None:
@@ -146,7 +148,7 @@ def _update_badges(member_ids: set[int]) -> None:
         badges.publish_counts(member_ids)
     except (RedisError, Unavailable):
         for member_id in member_ids:
-            badges.changed_members.add(member_id)
+            badges.changed_members.add(member_id)  # The thread that updates badges tries again.
 
 
 def make_fan_out() -> FanOut:

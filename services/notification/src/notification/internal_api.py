@@ -78,8 +78,8 @@ class MailQueueView(APIView):
 
     @extend_schema(responses=QueueOutput)
     def get(self, request: Request) -> Response:
-        found, has_more = mail_queue.next_batch(BATCH)
-        return Response(QueueOutput({"items": found, "has_more": has_more}).data)
+        notifications, has_more = mail_queue.next_batch(BATCH)
+        return Response(QueueOutput({"items": notifications, "has_more": has_more}).data)
 
     @extend_schema(request=CollectedInput, responses={204: None})
     def post(self, request: Request) -> Response:

@@ -33,8 +33,7 @@ from notification.models import (
     where,
 )
 
-# The most members that one text notifies, over all of its edits.
-RECIPIENTS_MAX = 22
+RECIPIENTS_MAX = 22  # The most members that one text notifies, over all of its edits.
 # The id of a text encodes its creation time. If the two differ by more than ID_TOLERANCE (which allows for waiting for a lock),
 # and the text is older than RECENT, it was imported from another site.
 ID_TOLERANCE = timedelta(minutes=1)
@@ -66,7 +65,7 @@ class Notifier:
         member.save()
         self._members[member.id] = member
 
-    def has_left(self, member_id: int | None) -> bool:
+    def has_left(self, member_id: int | None) -> bool:  # Whether the member's account is deleted.
         member = self.find_member(member_id) if member_id is not None else None
         return member is not None and member.has_left
 
@@ -74,40 +73,43 @@ class Notifier:
         """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
         if text.writer_id is None or self.has_left(text.writer_id):
             return
-        wanted = self._recipients(text)
-        stored = [] if is_new else where(Notification, "cause = %s AND kind NOT IN (%s, %s)", text.key, *FOLLOWER_KINDS)
-        if not is_new and (added := wanted.keys() - {row.recipient_id for row in stored}):
+        recipients = self._recipients(text)
+        # Followers' rows are left out here, because `fan_out` creates them and no edit withdraws them.
+        stored_rows = [] if is_new else where(Notification, "cause = %s AND kind NOT IN (%s, %s)", text.key, *FOLLOWER_KINDS)
+        if not is_new and (new_ids := recipients.keys() - {row.recipient_id for row in stored_rows}):
             # A member who was already notified as a follower keeps that row, which gets the more specific kind.
-            stored += Notification.objects.filter(cause=text.key, recipient_id__in=added)
-        for row in stored:
-            kind = wanted.pop(row.recipient_id, (None,))[0]  # None withdraws the row: an edit has removed the mention.
-            if (kind or row.kind, kind is None) != (row.kind, row.is_withdrawn):
-                row.kind, row.is_withdrawn = kind or row.kind, kind is None
+            stored_rows += Notification.objects.filter(cause=text.key, recipient_id__in=new_ids)
+        for row in stored_rows:
+            is_withdrawn = row.recipient_id not in recipients  # An edit has removed the mention.
+            kind, _ = recipients.pop(row.recipient_id, (row.kind, None))  # Those who remain get new rows in the next loop.
+            if (kind, is_withdrawn) != (row.kind, row.is_withdrawn):
+                row.kind, row.is_withdrawn = kind, is_withdrawn
                 row.save(update_fields=["kind", "is_withdrawn"])
                 badges.mark_changed(row.recipient_id)
-        for recipient_id, (kind, at) in list(wanted.items())[: max(0, RECIPIENTS_MAX - len(stored))]:
+        for recipient_id, (kind, at) in list(recipients.items())[: max(0, RECIPIENTS_MAX - len(stored_rows))]:
             notification = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
-            self._create(notification, text, is_imported=at == text.created_at and self._is_imported(text.subject_id, at))
+            is_imported = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
+            self._create(notification, text, is_imported=is_imported)
 
     def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
         assert text.created_at is not None, "it comes with the writer"
-        mentioned: dict[int, datetime] = {}
+        mention_times: dict[int, datetime] = {}
         for mention in where(Mention, "text_id = %s ORDER BY id", text.key):
-            if mention.member_id is not None and mention.member_id != text.writer_id and len(mentioned) < MENTIONS_MAX:
-                mentioned.setdefault(mention.member_id, mention.at)
-        article = key_of(ARTICLE, text.article_id)
-        writers = dict(rows('SELECT "key", writer_id FROM "text" WHERE "key" IN (%s, %s)', article, text.parent))
-        wanted: dict[int, tuple[Kind, datetime]] = {}
-        if author_id := writers.get(article):
-            wanted[author_id] = Kind.COMMENT, text.created_at
-        wanted |= {member_id: (Kind.MENTION, at) for member_id, at in mentioned.items()}
+            if mention.member_id is not None and mention.member_id != text.writer_id and len(mention_times) < MENTIONS_MAX:
+                mention_times.setdefault(mention.member_id, mention.at)
+        article_key = key_of(ARTICLE, text.article_id)
+        writers = dict(rows('SELECT "key", writer_id FROM "text" WHERE "key" IN (%s, %s)', article_key, text.parent))
+        recipients: dict[int, tuple[Kind, datetime]] = {}
+        if author_id := writers.get(article_key):
+            recipients[author_id] = Kind.COMMENT, text.created_at
+        recipients |= {member_id: (Kind.MENTION, at) for member_id, at in mention_times.items()}
         if parent_writer_id := writers.get(text.parent):
-            wanted[parent_writer_id] = Kind.REPLY, text.created_at
-        return {member_id: reason for member_id, reason in wanted.items() if member_id != text.writer_id}
+            recipients[parent_writer_id] = Kind.REPLY, text.created_at
+        return {member_id: reason for member_id, reason in recipients.items() if member_id != text.writer_id}
 
     def notify_followers(self, text: Text, board_id: str) -> None:
-        """Start the broadcast to followers, unless the text is old or imported. Call this once, when the text becomes known."""
+        """Start the fan-out to followers, unless the text is old or imported. Call this once, when the text becomes known."""
         at, writer_id = text.created_at, text.writer_id
         assert at is not None and writer_id is not None
         if at < max(self._began_at, self._now - RETENTION) or self._is_imported(text.subject_id, at) or self.has_left(writer_id):
@@ -120,14 +122,14 @@ class Notifier:
         )
 
     def notify_of_move(self, article: Text, at: datetime) -> None:
-        """After an article's move, notify the followers of its new board, and send the mails withheld while it was private."""
+        """Notify the followers of an article's new board, and release the mails withheld from members who could not read it."""
         assert article.created_at is not None and article.writer_id is not None and article.board_id is not None
         if at < max(self._began_at, self._now - RETENTION):
             return
-        withheld = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
+        withheld_mails = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
         # The time is reset, because the web service does not mail notifications that are days old.
-        withheld.update(mail_priority=Priority.PERSONAL, at=at)
-        # The notifications of an older post have expired, so its followers could be notified twice.
+        withheld_mails.update(mail_priority=Priority.PERSONAL, at=at)
+        # Skip an article older than RETENTION: its notifications are deleted, so a follower could be notified twice.
         if article.created_at >= self._now - RETENTION and not self.has_left(article.writer_id):
             fields = {"subject": key_of(BOARD, article.board_id), "article_id": article.article_id, "actor_id": article.writer_id}
             fan_out.start_broadcast(Broadcast(cause=article.key, kind=Kind.POST, at=at, **fields))
@@ -153,13 +155,14 @@ class Notifier:
             return
         member = self.find_member(notification.recipient_id)
         # What was imported, or happened before this database or the recipient's account existed, is created as already read.
-        is_history = is_imported or notification.at < max(self._began_at, (member and member.joined_at) or self._began_at)
+        joined_at = member.joined_at if member is not None else None
+        is_history = is_imported or notification.at < max(self._began_at, joined_at or self._began_at)
         if text is not None:
             notification.text_id, notification.article_id = text.key, key_of(ARTICLE, text.article_id)
         if text is not None and notification.kind != Kind.DECISION and not is_history:
             mutes = where(Mute, "member_id = %s AND article_id = %s", notification.recipient_id, text.article_id)
             notification.is_muted = any(mute.since <= notification.at for mute in mutes)
-            if notification.kind == Kind.COMMENT:
+            if notification.kind == Kind.COMMENT:  # An author who unfollows their own article gets only replies and mentions.
                 follows = where(Follow, "subject = %s AND member_id = %s", notification.article_id, notification.recipient_id)
                 notification.is_muted |= any(not follow.is_following and follow.since <= notification.at for follow in follows)
         notification.is_seen = notification.is_read = is_history or notification.is_muted

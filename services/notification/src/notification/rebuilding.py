@@ -27,15 +27,14 @@ from notification import badges, consumers, locking, notifying
 from notification.models import Member, Mention, Text
 
 log = logging.getLogger(__name__)
-# The number of events in one transaction. It is small, because the transaction blocks all workers.
-BATCH = 50
+BATCH = 50  # The number of events in one transaction. It is small, because the transaction blocks all workers.
 Versions = dict[str | int, int]  # By a text's key (an article or a comment, such as "comment:17") or a member's id.
 
 
 class _LogReader:
-    """Passes each event to a callback. `Filling` reads the log into it. It stores no offsets, so its other methods are stubs."""
+    """Passes each event to a callback. It stores no offsets, so all methods but `apply` are stubs."""
 
-    # The methods are those of the protocol `servicekit.consuming.runner.Projection`.
+    # `Filling`, which reads Kafka's whole log, needs a `Projection` and its `store` of offsets. This class serves as both.
 
     def __init__(self, handle: Callable[[Envelope], None]) -> None:
         self.store, self._handle = self, handle
@@ -60,21 +59,23 @@ class _LogReader:
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
     """Run both passes. `is_republished` means that the services have just written their whole state to the log again."""
     # The setting REBUILD names this function; `servicekit.consuming.rebuild.Rebuild` has its contract.
-    servers, logged, waiting = bootstrap_servers(), Versions(), list[Envelope]()
+    servers = bootstrap_servers()
+    in_log = Versions()  # The first pass, `survey`, fills this.
+    pending_events: list[Envelope] = []
     # Read the versions before the log, so that the log has every event that the worker has applied by now.
-    stored = stored_versions()
+    row_versions = stored_versions()
     try:
-        survey = Filling(_LogReader(lambda event: record_version(logged, event)), lambda done, total: progress(done, 2 * total))
-        survey.run(servers, TOPICS)
+        survey = Filling(_LogReader(lambda event: record_version(in_log, event)), lambda done, total: progress(done, 2 * total))
+        survey.run(servers, TOPICS)  # Each pass is half of the progress. `coverages` then says which partitions are complete.
         # Fail if the log lacks part of the state or, without a republish, ends before the offsets that the worker has stored.
         require_complete(servers, survey.coverages, None if is_republished else TablePositions())
-        rewind(stored, logged, forgets_members=is_republished)
+        rewind(row_versions, in_log, forgets_members=is_republished)
 
         def after_each_read(done: int, total: int) -> None:
-            apply(waiting)
+            apply(pending_events)
             progress(total + done, 2 * total)
 
-        found = Filling(_LogReader(waiting.append), after_each_read).run(servers, TOPICS)
+        result = Filling(_LogReader(pending_events.append), after_each_read).run(servers, TOPICS)
     except (TopicMissing, NewerVersion) as error:
         raise RebuildFailed(str(error)) from error
     try:
@@ -83,11 +84,10 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
         log.warning("the worker updates the badges when the article service is back: %s", error)
     except RedisError as error:
         raise DependencyDown(f"the rows are rebuilt, and the badges follow when Valkey is back: {error}") from error
-    return found
+    return result
 
 
 def stored_versions() -> Versions:
-    """Return the version of each text by its key, and of each member by its id."""
     with guarded():
         return dict(
             [*Text.objects.values_list("pk", "version").iterator(), *Member.objects.values_list("pk", "version").iterator()]
@@ -95,13 +95,13 @@ def stored_versions() -> Versions:
 
 
 def record_version(logged: Versions, event: Envelope) -> None:
-    if event.type not in (article.DECIDED, comment.DECIDED):
+    if event.type not in (article.DECIDED, comment.DECIDED):  # Moderation decisions have no version.
         key = int(event.subject) if event.type in (user.CREATED, user.DELETED) else consumers.text_key(event)
         logged[key] = max(logged.get(key, 0), event.aggregateversion or 0)
 
 
 def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None:
-    """Lower the versions that are ahead of the log, so that its last event applies. Rows changed meanwhile are skipped.
+    """Lower the versions that are ahead of the log, so that the log's last event applies. Rows changed meanwhile are skipped.
 
     `forgets_members` also erases the members that the log lacks. That cannot be undone, so only a republish may set it.
     """
@@ -109,7 +109,7 @@ def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None
         if version <= logged.get(key, 0):
             continue
         with _transaction():
-            if isinstance(key, str):
+            if isinstance(key, str):  # A text. An int is a member's id.
                 _rewind_text(key, version, logged.get(key))
             elif key in logged:
                 Member.objects.filter(id=key, version=version).update(version=logged[key])
@@ -117,11 +117,11 @@ def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None
                 consumers.erase_member(key)
 
 
-def _rewind_text(key: str, version: int, logged: int | None) -> None:
+def _rewind_text(key: str, version: int, log_version: int | None) -> None:
     row = Text.objects.filter(key=key, version=version)
-    if logged is not None:
-        row.update(version=logged)
-    # The log lacks the text, as it does a hidden comment after a republish. Blank it, but keep its writer for later replies.
+    if log_version is not None:
+        row.update(version=log_version)
+    # The log lacks the text: a republish omits hidden comments, for example. Blank it, but keep its writer for later replies.
     elif row.update(version=0, is_shown=False, excerpt=""):
         Mention.objects.filter(text=key).delete()
 
@@ -134,7 +134,7 @@ def apply(events: list[Envelope]) -> None:
                 try:
                     with transaction.atomic():
                         consumers.HANDLERS[event.type](event)
-                except (OverflowError, DataError):
+                except (OverflowError, DataError):  # A value does not fit its column. The worker has skipped this event too.
                     log.exception("event %s is left out, as the worker has made it a dead letter", event.id)
     events.clear()
 

@@ -69,10 +69,10 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
 
 def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:
     """Return the unread notifications that these members (None: all) may see. `lease` has the cached reading policy."""
-    found = shown().filter(only, is_read=False)
+    rows = shown().filter(only, is_read=False)
     if member_ids is not None:
-        found = found.filter(recipient_id__in=member_ids)
-    return found.filter(readable(lease.scope(MEMBERS), found) | Q(recipient_id__in=Staff.objects.values("id")))
+        rows = rows.filter(recipient_id__in=member_ids)
+    return rows.filter(readable(lease.scope(MEMBERS), rows) | Q(recipient_id__in=Staff.objects.values("id")))  # Staff see all.
 
 
 def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
@@ -82,12 +82,13 @@ def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
 
 def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
     """Return those of the members who have more than `size` unread notifications, without counting all of these."""
-    beyond = Notification.objects.filter(recipient_id=OuterRef("id"), is_read=False)[size:]
-    return set(Member.objects.filter(Exists(beyond), id__in=member_ids).values_list("id", flat=True))
+    excess_rows = Notification.objects.filter(recipient_id=OuterRef("id"), is_read=False)[size:]
+    return set(Member.objects.filter(Exists(excess_rows), id__in=member_ids).values_list("id", flat=True))
 
 
 def unseen_count_up_to(member_id: int, limit: int) -> int:
-    """Return the member's count of unseen notifications, capped at `limit`. A small sample usually spares the full count."""
+    """Return the member's count of unseen notifications, capped at `limit`."""
+    # Some unseen rows are invisible, so sample 1.5 times `limit`. If `limit` of those are visible, the full count is not needed.
     sample = Notification.objects.filter(recipient_id=member_id, is_seen=False).values("id")[: limit + limit // 2]
     if unread(only=Q(id__in=sample)).count() >= limit:
         return limit
@@ -109,40 +110,39 @@ def folded_with(notification: Notification) -> QuerySet[Notification]:
 
 
 def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING) -> Notification:
-    """Return one of the member's notifications. Raises NotFound if it does not exist or belongs to somebody else."""
-    found = shown().filter(only, recipient_id=member_id, id=notification_id).select_related("text", "article").first()
-    if found is None:
+    notification = shown().filter(only, recipient_id=member_id, id=notification_id).select_related("text", "article").first()
+    if notification is None:
         raise NotFound(f"notification not found: {notification_id}")
-    return found
+    return notification
 
 
-def entry_of(notification: Notification) -> Entry:
-    """Return the group whose newest notification is this one."""
+def entry_of(notification: Notification) -> Entry:  # The group whose newest notification is this one.
     return _entries(_folds(folded_with(notification)))[0]
 
 
 def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHING) -> list[Entry]:
     """Return a page of groups, unread ones first and then the newest. `after` is the `Entry.position` to continue from."""
-    found = _folds(shown().filter(only, recipient_id=member_id))
+    groups = _folds(shown().filter(only, recipient_id=member_id))
     if after is not None:
         is_read, milliseconds, last_id = map(int, after.split("-"))
         at = _EPOCH + milliseconds * _MILLISECOND
         is_older = Q(last_at__lt=at) | Q(last_at=at, last_id__lt=last_id)
-        found = found.filter(Q(is_read=True) & is_older if is_read else Q(is_read=True) | is_older)
-    return _entries(found.order_by("is_read", "-last_at", "-last_id")[:limit])
+        # After a read group come only older read ones. After an unread group come the older unread ones, and all read ones.
+        groups = groups.filter((Q(is_read=True) & is_older) if is_read else (Q(is_read=True) | is_older))
+    return _entries(groups.order_by("is_read", "-last_at", "-last_id")[:limit])
 
 
 def unfolded(member_id: int, *, limit: int, only: Q) -> list[Entry]:
-    """Return an entry for each notification, oldest first. Beyond `limit`, the busiest posts lose their latest ones."""
+    """Return an entry for each notification, oldest first. To fit `limit`, drop the latest ones of the largest groups."""
     place = Window(RowNumber(), partition_by=("article", "kind"), order_by=("at", "id"))  # Its rank in its group.
-    found = shown().filter(only, recipient_id=member_id).select_related("text", "article").annotate(place=place)
-    chosen = found.order_by("place", "-at", "-id")[:limit]
-    return [Entry.alone(notification) for notification in sorted(chosen, key=attrgetter("at", "id"))]
+    rows = shown().filter(only, recipient_id=member_id).select_related("text", "article").annotate(place=place)
+    kept_rows = rows.order_by("place", "-at", "-id")[:limit]
+    return [Entry.alone(notification) for notification in sorted(kept_rows, key=attrgetter("at", "id"))]
 
 
-def _folds(found: QuerySet[Notification]) -> QuerySet[Any, Any]:
+def _folds(rows: QuerySet[Notification]) -> QuerySet[Any, Any]:  # A fold is a dict with the totals of one group.
     apart = Case(When(kind=Kind.DECISION, then=F("cause")), default=Value(""))  # Gives each decision a group of its own.
-    return found.values("is_read", "article", "kind", apart=apart).annotate(
+    return rows.values("is_read", "article", "kind", apart=apart).annotate(  # GROUP BY these four columns.
         last_at=Max("at"),
         first_id=Min("id"),
         last_id=Max("id"),
@@ -160,21 +160,21 @@ def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
     return [
         Entry(rows[fold["last_id"]], rows[fold["first_id"]], fold["last_at"], fold["count"], fold["actors"], not fold["unseen"])
         for fold in folds
-        if fold["first_id"] in rows and fold["last_id"] in rows
+        if fold["first_id"] in rows and fold["last_id"] in rows  # A row may have been deleted since the groups were read.
     ]
 
 
 def causes(member_id: int, *, before_id: int | None, limit: int, only: Q = EVERYTHING) -> list[Notification]:
     """Return a page of ungrouped notifications, newest first, including muted and blocked ones."""
     # Abuse reports and applicants (OF_STAFF) go to all staff, and are not part of one member's history.
-    found = _existing().filter(only, recipient_id=member_id).exclude(kind__in=OF_STAFF).select_related("text", "article")
-    return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
+    rows = _existing().filter(only, recipient_id=member_id).exclude(kind__in=OF_STAFF).select_related("text", "article")
+    return list((rows if before_id is None else rows.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 
 def mutes(member_id: int, *, before_id: int | None, limit: int) -> list[Mute]:
     """Return a page of the member's mutes, newest article first. `before_id` is an article's id."""
-    found = Mute.objects.filter(member_id=member_id)
-    return list((found if before_id is None else found.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
+    rows = Mute.objects.filter(member_id=member_id)
+    return list((rows if before_id is None else rows.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
 
 
 def muted_among(member_id: int, article_ids: Iterable[int]) -> set[int]:
@@ -192,13 +192,11 @@ def is_following(member_id: int, kind: str, subject_id: int) -> bool:
 
 
 def follows(member_id: int, *, before_id: int | None, limit: int) -> list[Follow]:
-    """Return a page of the member's explicit follows and unfollows, the latest first."""
-    found = Follow.objects.filter(member_id=member_id)
-    return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
+    rows = Follow.objects.filter(member_id=member_id)
+    return list((rows if before_id is None else rows.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 
 def is_announced(article_id: int) -> bool:
-    """Whether staff have ever announced the post as a notice."""
     return Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id)).exists()
 
 
@@ -207,6 +205,5 @@ def blocked_by(member_id: int) -> set[int]:  # The ids of the users whom this me
 
 
 def articles(article_ids: Iterable[int]) -> dict[int, Text]:
-    """Return the stored articles by id. Unknown ids are left out."""
     keys = [key_of(ARTICLE, article_id) for article_id in article_ids]
     return {article.article_id: article for article in Text.objects.filter(key__in=keys)}

@@ -33,9 +33,10 @@ def _changing(member_id: int) -> Iterator[None]:
 def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selectors.EVERYTHING) -> None:
     """Mark visible notifications as seen (listed) or read (opened). Those with an id above `up_to` came later, and stay new."""
     with _changing(member_id):
-        found = selectors.shown().filter(only, recipient_id=member_id, **{"is_read" if as_read else "is_seen": False})
-        found = found if up_to is None else found.filter(id__lte=up_to)
-        found.update(is_seen=True, **({"is_read": True} if as_read else {}))
+        flag = "is_read" if as_read else "is_seen"
+        rows = selectors.shown().filter(only, recipient_id=member_id, **{flag: False})
+        rows = rows if up_to is None else rows.filter(id__lte=up_to)
+        rows.update(**{"is_seen": True, flag: True})  # What is read is also seen.
 
 
 def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -> selectors.Entry:
@@ -49,33 +50,32 @@ def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -
 
 
 def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> None:
-    """Mark the notifications of a post and these comments (None: all) as read, except staff decisions, which its page omits."""
-    article = key_of(ARTICLE, article_id)
-    found = Notification.objects.filter(recipient_id=member_id, article=article, is_read=False).exclude(kind=Kind.DECISION)
+    """Mark the notifications of a post and these comments (None: all) as read. Staff decisions are not on its page, and stay."""
+    article_key = key_of(ARTICLE, article_id)
+    rows = Notification.objects.filter(recipient_id=member_id, article=article_key, is_read=False).exclude(kind=Kind.DECISION)
     if comment_ids is not None:
-        found = found.filter(text__in=[article, *(key_of(COMMENT, comment_id) for comment_id in comment_ids)])
-    if found.exists():
+        rows = rows.filter(text__in=[article_key, *(key_of(COMMENT, comment_id) for comment_id in comment_ids)])
+    if rows.exists():
         with _changing(member_id):
-            found.update(is_seen=True, is_read=True)
+            rows.update(is_seen=True, is_read=True)
 
 
-def _now() -> datetime:
-    """Return the time to the millisecond, as events have it."""
+def _now() -> datetime:  # Cut to milliseconds, so that it can be compared with the times of events.
     now = timezone.now()
     return now.replace(microsecond=now.microsecond // 1000 * 1000)
 
 
 def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool) -> None:
     """Follow an ARTICLE or a BOARD from now on, or stop. Following ends a mute. Raises FieldConflict beyond FOLLOWS_MAX."""
-    subject, mine = key_of(kind, subject_id), Follow.objects.filter(member_id=member_id)
+    subject, follows = key_of(kind, subject_id), Follow.objects.filter(member_id=member_id)
     with _changing(member_id):
         if is_following and kind == ARTICLE:
             Mute.objects.filter(member_id=member_id, article_id=subject_id).delete()
-        mine.filter(subject=subject, is_following=not is_following).delete()
+        follows.filter(subject=subject, is_following=not is_following).delete()  # Remove the opposite choice.
         # Members automatically follow the threads in which they have written. Only unfollowing such a thread needs a row.
         if not is_following and (kind == BOARD or not selectors.has_written_in(member_id, subject_id)):
             return
-        if is_following and mine.filter(is_following=True).exclude(subject=subject).count() >= FOLLOWS_MAX:
+        if is_following and follows.filter(is_following=True).exclude(subject=subject).count() >= FOLLOWS_MAX:
             message = f"at most {FOLLOWS_MAX} threads and boards can be followed; unfollow some first"
             raise FieldConflict("subject_id", message, "too_many_follows")
         Follow.objects.get_or_create(
@@ -84,7 +84,7 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
 
 
 def has_reached_all(article_id: int) -> bool:
-    """Whether a post was announced and has gained no readers since. Raises Unavailable if the reading policy is unknown."""
+    """Whether a post was announced, and no member has gained access since. Raises Unavailable if access cannot be checked."""
     notices = Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id))
     return selectors.is_announced(article_id) and not any(fan_out.has_unnotified_readers(notice, _now()) for notice in notices)
 
@@ -94,7 +94,8 @@ def announce_notice(staff_id: int, article_id: int) -> None:
 
     Raises FieldConflict if the post is unknown, hidden or deleted, and Unavailable if the reading policy is unknown.
     """
-    cause, is_done = key_of(Kind.NOTICE, article_id), has_reached_all(article_id)
+    cause = key_of(Kind.NOTICE, article_id)  # The unique key of this announcement (a notice).
+    is_done = has_reached_all(article_id)
     with _changing(staff_id):
         locking.lock_article(key_of(ARTICLE, article_id))
         if not Text.objects.filter(key=key_of(ARTICLE, article_id), is_shown=True).exists():
@@ -109,10 +110,10 @@ def announce_notice(staff_id: int, article_id: int) -> None:
 def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
     """Mute or unmute what is written below an article from now on. Raises FieldConflict beyond MUTES_MAX."""
     with _changing(member_id):
-        mine = Mute.objects.filter(member_id=member_id)
+        mutes = Mute.objects.filter(member_id=member_id)
         if not is_muted:
-            mine.filter(article_id=article_id).delete()
-        elif mine.exclude(article_id=article_id).count() >= MUTES_MAX:
+            mutes.filter(article_id=article_id).delete()
+        elif mutes.exclude(article_id=article_id).count() >= MUTES_MAX:
             raise FieldConflict("article_id", f"at most {MUTES_MAX} articles can be muted; unmute some first", "too_many_mutes")
         else:
             Mute.objects.get_or_create(member_id=member_id, article_id=article_id, defaults={"since": _now()})
@@ -121,9 +122,9 @@ def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
 def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
     """Replace the member's list of blocked users. The notifications from somebody who is unblocked come back as already read."""
     with _changing(member_id):
-        ended = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
-        while_blocked = Notification.objects.filter(recipient_id=member_id, actor_id__in=ended.values("blocked_id"))
-        while_blocked.update(is_seen=True, is_read=True)
-        ended.delete()
+        lifted_blocks = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
+        hidden_rows = Notification.objects.filter(recipient_id=member_id, actor_id__in=lifted_blocks.values("blocked_id"))
+        hidden_rows.update(is_seen=True, is_read=True)
+        lifted_blocks.delete()
         blocks = [Block(member_id=member_id, blocked_id=blocked_id) for blocked_id in blocked_ids]
         Block.objects.bulk_create(blocks, ignore_conflicts=True)

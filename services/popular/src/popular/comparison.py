@@ -21,41 +21,43 @@ class Rules:
     """Computes the expected document from the services' responses. It implements `servicekit.consuming.comparing.Rules`."""
 
     def __init__(self, zone: ZoneInfo, today: Callable[[], date]) -> None:
-        """`today` returns the day in the zone. It is called after the requests, so no response is from a later day."""
-        self._zone, self._today = zone, today
+        self._zone, self._today = zone, today  # `today` is called after the requests, so no response is from a later day.
 
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
-        article, comments, known = answers["article"], answers["comments"], document or {}
+        """Return what the document should be. `answers["article"]` is None if the article is deleted or hidden."""
+        article, comments = answers["article"], answers["comments"]
+        stored = document or {}
         assert comments is not None, "the comment service has a count for every id"
-        counts = {part: known[part] for part in projection.COUNTED if part in known}
+        counts = {part: stored[part] for part in projection.COUNTED if part in stored}
         if article is not None:
             expected = projection.take_content(counts, article, self._zone, deleted=False)
             expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
-        elif projection.is_shown(known):
-            # The article service has deleted the article. The event of that deletion has the next version.
-            content = {name: value for name, value in known["content"].items() if name not in ("title", "writer_id")}
+        elif projection.is_shown(stored):
+            # The document still shows a deleted article. Mark it deleted, with the lowest version that the deletion can have.
+            content = {name: value for name, value in stored["content"].items() if name not in ("title", "writer_id")}
             expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
-            expected = known
+            expected = stored
         # The comment service withholds the count of a deleted or hidden article, so the stored count stays.
         if not comments.get("withheld"):
             expected = self._with_count(expected, "comments", comments["comment_version"], comments["comment_count"])
         # An expired document is not repaired: it has been pruned, or soon will be.
-        return known if projection.is_over(expected, projection.first_day(self._today())) else expected
+        return stored if projection.is_over(expected, projection.first_day(self._today())) else expected
 
     def _with_count(self, document: Document, part: str, version: int, count: int) -> Document:
         """Return the document with the current count, stored under the day that has this version, or else under today."""
         days = document.get(part, {})
-        day = next((day for day, known in days.items() if known[0] == version), self._today().isoformat())
-        older = {day: known for day, known in days.items() if known[0] < version}
-        others = {name: value for name, value in document.items() if name != part}
-        expected = {**others, part: older} if older else others
+        day = next((day for day, (day_version, _) in days.items() if day_version == version), self._today().isoformat())
+        older_days = {day: [day_version, number] for day, (day_version, number) in days.items() if day_version < version}
+        other_parts = {name: value for name, value in document.items() if name != part}
+        expected = {**other_parts, part: older_days} if older_days else other_parts
+        # `take_count` ignores days after the day of creation, so a count that has changed since then is not compared.
         return projection.take_count(expected, part, date.fromisoformat(day), version, count)
 
-    def version(self, part: Any) -> int:
+    def version(self, part: Any) -> int:  # The version of the content, or the highest version among the days of a count.
         if part is None:
             return 0
-        return int(part["version"] if "version" in part else max(part.values(), default=NO_COUNT)[0])  # Of counts, the highest.
+        return int(part["version"] if "version" in part else max(part.values(), default=NO_COUNT)[0])
 
     def is_known(self, document: Document | None) -> bool:
         return document is not None and "content" in document

@@ -25,20 +25,20 @@ class PastDays:
         # The generations (complete copies of the data) that this pass has yet to scan, and its cursor in the last of them.
         self._unscanned: list[EvictingStore] = []
         self._cursor: str | None = None
-        self._next_pass_at = self._seconds = 0.0  # `_seconds` and `_evicted` are the totals of the current pass.
-        self._evicted = 0
+        self._next_pass_at = 0.0
+        self._pass_seconds, self._pass_evictions = 0.0, 0  # The totals of the current pass.
 
     def evict(self, store: EvictingStore) -> bool:
-        began = time.monotonic()
-        if not self._unscanned and began >= self._next_pass_at:
-            self._unscanned, self._seconds, self._evicted = store.generations(), 0.0, 0
+        start_time = time.monotonic()
+        if not self._unscanned and start_time >= self._next_pass_at:
+            self._unscanned, self._pass_seconds, self._pass_evictions = store.generations(), 0.0, 0
         if not self._unscanned:
             return False
         ids, self._cursor = self._unscanned[-1].scan(projection.ARTICLE, self._cursor, SCAN_COUNT)
-        generation = self._unscanned.pop() if self._cursor is None else self._unscanned[-1]
-        self._evicted += _evict(generation, ids)
-        self._seconds += time.monotonic() - began
-        self._next_pass_at = 0 if self._evicted else began + max(REST_SECONDS, REST_FACTOR * self._seconds)
+        generation = self._unscanned.pop() if self._cursor is None else self._unscanned[-1]  # No cursor: this was its last batch.
+        self._pass_evictions += _evict(generation, ids)
+        self._pass_seconds += time.monotonic() - start_time
+        self._next_pass_at = 0 if self._pass_evictions else start_time + max(REST_SECONDS, REST_FACTOR * self._pass_seconds)
         return True
 
     def refresh(self, store: EvictingStore) -> bool:
@@ -47,11 +47,11 @@ class PastDays:
 
 
 def _evict(store: EvictingStore, ids: list[str]) -> int:
-    first = projection.first_day(today())  # The oldest day that is kept. A document of an earlier day `is_over`.
-    evicted = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first), projection.change)
-    # A new like or comment of an evicted article creates a document with only counts. Its age is known only from its id.
-    old = [article_id for article_id in ids if made_at(int(article_id)).date() < first]
-    return evicted + store.evict(projection.ARTICLE, old, lambda document: "content" not in document, projection.change)
+    first_day = projection.first_day(today())  # The oldest day that is kept. A document of an earlier day `is_over`.
+    count = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first_day), projection.change)
+    # A new like or comment of an evicted article creates a document with only counts. Evict those by the time in their ids.
+    old_ids = [article_id for article_id in ids if made_at(int(article_id)).date() < first_day]
+    return count + store.evict(projection.ARTICLE, old_ids, lambda document: "content" not in document, projection.change)
 
 
 def make_evictor() -> Evictor:

@@ -24,13 +24,11 @@ ARTICLE = "article"
 LIKE_POINTS, COMMENT_POINTS, VIEW_POINTS = 3, 2, 1
 NOTHING: dict[str, Any] = {"version": 0}  # Stands in for missing content.
 NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
-COUNTED = ("likes", "comments", "views")
+COUNTED = ("likes", "comments", "views")  # The parts of a document that hold counts.
 DAYS_KEPT = 8  # Seven days are shown, and one more is kept as a margin.
 
 
 def handlers(zone: ZoneInfo) -> dict[str, Handler]:
-    """Return the handler of each event type. Days are calendar days in `zone`."""
-
     def written(document: Document, envelope: Envelope) -> Document:
         return take_content(document, envelope.data, zone, deleted=False)
 
@@ -47,7 +45,7 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
     def viewed(document: Document, envelope: Envelope) -> Document:
         day, data = _day(envelope.time, zone), envelope.data
-        # Views of an old article must not recreate its pruned document. The time in its id tells it from one whose event is late.
+        # Without content, the article is pruned or its event is late. If its id dates from an earlier day, ignore the views.
         if "content" not in document and _day(made_at(int(envelope.subject)), zone) < day:
             return document
         return take_count(document, "views", day, data["view_version"], data["view_count"])
@@ -85,8 +83,8 @@ def _day(time: datetime, zone: ZoneInfo) -> date:
 
 def take_count(document: Document, part: str, day: date, version: int, count: int) -> Document:
     """Store a count for a day, unless a newer one is stored or the day is after the article's day of creation."""
-    created = document.get("content", {}).get("day")
-    if created is not None and day.isoformat() > created:
+    creation_day = document.get("content", {}).get("day")
+    if creation_day is not None and day.isoformat() > creation_day:
         return document
     days = document.get(part, {})
     if version <= days.get(day.isoformat(), NO_COUNT)[0]:
@@ -95,16 +93,15 @@ def take_count(document: Document, part: str, day: date, version: int, count: in
 
 
 def _without_later_days(document: Document) -> Document:
-    """Drop the counts of the days after the article's day of creation."""
-    last = document["content"]["day"]
-    kept = {part: {day: count for day, count in document.get(part, {}).items() if day <= last} for part in COUNTED}
+    creation_day = document["content"]["day"]
+    kept_counts = {part: {day: count for day, count in document.get(part, {}).items() if day <= creation_day} for part in COUNTED}
     # A part without days is left out, so that the document does not depend on the order in which the two topics are read.
-    others = {name: value for name, value in document.items() if name not in COUNTED}
-    return others | {part: days for part, days in kept.items() if days}
+    other_parts = {name: value for name, value in document.items() if name not in COUNTED}
+    return other_parts | {part: days for part, days in kept_counts.items() if days}
 
 
 def counts(document: Document) -> tuple[int, int, int]:
-    """Return the likes, comments and views at the end of the day of creation."""
+    """Return the likes, comments and views at the end of the day of creation: the count of each highest [version, count]."""
     likes, comments, views = (max(document.get(part, {}).values(), default=NO_COUNT)[1] for part in COUNTED)
     return likes, comments, views
 
@@ -119,8 +116,7 @@ def is_shown(document: Document) -> bool:
     return "content" in document and not document["content"]["deleted"]
 
 
-def first_day(today: date) -> date:
-    """Return the oldest day whose articles are kept."""
+def first_day(today: date) -> date:  # The oldest day whose articles are kept.
     return today - timedelta(days=DAYS_KEPT - 1)
 
 
@@ -131,7 +127,7 @@ def is_over(document: Document, first: date) -> bool:
 
 
 def change(document: Document) -> Change:
-    """Return the document with its score in its day's sorted set. The score None, for no points or a deletion, removes it."""
+    """Return the document with its score in its day's sorted set. No points or a deletion give None, which removes it."""
     content = document.get("content")
     if content is None:
         return Change(document)
@@ -139,6 +135,5 @@ def change(document: Document) -> Change:
     return Change(document, {f"day:{content['day']}": points or None})
 
 
-def make_projection() -> DocumentProjection:
-    """Build the projection. The setting PROJECTION names this function."""
+def make_projection() -> DocumentProjection:  # The setting PROJECTION names this function.
     return DocumentProjection(SHAPE, handlers(ZoneInfo(settings.BOARD_ZONE)), change)

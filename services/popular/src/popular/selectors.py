@@ -30,7 +30,6 @@ def _store() -> ProjectionStore:
 
 
 def today() -> date:
-    """Return today's date in the board's time zone."""
     return datetime.now(ZoneInfo(settings.BOARD_ZONE)).date()
 
 
@@ -45,29 +44,31 @@ def parse_day(text: str | None) -> date:
         day = None
     if day is None:
         raise BadInput("date", "a day such as 2026-03-01 is needed")
-    first = today() - timedelta(days=DAYS - 1)
-    if not first <= day <= today():
-        raise NotFound(f"lists are available for the last {DAYS} days, {first} to {today()}")
+    first_day = today() - timedelta(days=DAYS - 1)
+    if not first_day <= day <= today():
+        raise NotFound(f"lists are available for the last {DAYS} days, {first_day} to {today()}")
     return day
 
 
 def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
     """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey."""
-    shown: dict[str, Document] = {}
-    ranking = Ranking(f"day:{day.isoformat()}", SIZE if scope.sees_all else 2 * SIZE)  # A range of the day's sorted set.
-    while len(shown) < SIZE and ranking.skip < CANDIDATES_MAX:
+    articles: dict[str, Document] = {}
+    # A `Ranking` is a page of the day's sorted set. It is larger for a caller from whom private articles may be hidden.
+    ranking = Ranking(f"day:{day.isoformat()}", limit=SIZE if scope.sees_all else 2 * SIZE)
+    while len(articles) < SIZE and ranking.skip < CANDIDATES_MAX:
         try:
-            found = _store().read(projection.ARTICLE, ranking).found
+            rows = _store().read(projection.ARTICLE, ranking).found
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
-        # A corrupt document is None, and is skipped. `scope.readable` is asked too, because the stored board may be outdated.
-        known = {row.id: row.document for row in found if row.document is not None and projection.is_shown(row.document)}
-        readable = scope.readable(key for key, document in known.items() if scope.may_read_board(document["content"]["board_id"]))
-        shown |= {key: document for key, document in known.items() if key in readable}
-        if len(found) < ranking.limit:
+        # A corrupt document is None: skip it. The stored board may be outdated, so `scope.readable` checks the current one.
+        documents = {row.id: row.document for row in rows if row.document is not None and projection.is_shown(row.document)}
+        candidate_ids = (key for key, document in documents.items() if scope.may_read_board(document["content"]["board_id"]))
+        readable_ids = scope.readable(candidate_ids)
+        articles |= {key: document for key, document in documents.items() if key in readable_ids}
+        if len(rows) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    return [_item(rank, *article) for rank, article in enumerate(list(shown.items())[:SIZE], start=1)]
+    return [_item(rank, *article) for rank, article in enumerate(list(articles.items())[:SIZE], start=1)]
 
 
 def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:

@@ -125,8 +125,8 @@ class ReadingView(APIView):
     """
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
-        sent = request.META
-        if request.method != "GET" or "HTTP_AUTHORIZATION" in sent or sent.get("HTTP_ACCEPT", ANYTHING) != ANYTHING:
+        headers = request.META
+        if request.method != "GET" or "HTTP_AUTHORIZATION" in headers or headers.get("HTTP_ACCEPT", ANYTHING) != ANYTHING:
             return super().dispatch(request, *args, **kwargs)
         try:
             response: HttpResponseBase = self.get(request, *args, **kwargs)  # type: ignore[attr-defined]
@@ -148,7 +148,8 @@ class ArticlesView(ReadingView):
             readable = scope_of(request).readable(query["ids"])
             ids = [str(article_id) for article_id in query["ids"] if article_id in readable]
             return _respond_list(request, selectors.articles_by_id(ids, whole=query["view"] == FULL))
-        board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(request, query)  # `behind` is its cursor.
+        board_id = str(query["board_id"]) if "board_id" in query else None
+        page = _page(request, query)  # `page.behind` is the cursor, whose sort order overrides the parameter.
         return _respond_list(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
 
 
@@ -190,7 +191,7 @@ class ArticleView(ReadingView):
 
     def handle_exception(self, exc: Exception) -> Response:
         response = super().handle_exception(exc)
-        return _marked(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
+        return _with_provenance(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
 
 
 def _respond_list(request: Request, result: selectors.Result) -> HttpResponse:
@@ -211,11 +212,10 @@ def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpRe
     response["ETag"] = tag
     if "version" in result.body:
         response[VERSION] = str(result.body["version"])
-    return _marked(response, result.provenance)
+    return _with_provenance(response, result.provenance)
 
 
-def _marked(response: T, provenance: selectors.Provenance) -> T:
-    """Add the headers that say where the data came from and how far the projection is behind."""
+def _with_provenance(response: T, provenance: selectors.Provenance) -> T:
     response[SOURCE] = provenance.source
     if provenance.evicted_below is not None:
         response[EVICTED] = str(provenance.evicted_below)

@@ -29,10 +29,10 @@ class LeastRecentlyActive:
     """The eviction policy (see `servicekit.consuming.eviction.Policy`). A generation is one complete copy of the projection."""
 
     def __init__(self) -> None:
-        self._neighbours = Neighbours(1, as_service=True)
+        self._neighbours = Neighbours(1, as_service=True)  # An HTTP client with one connection, which may read every board.
 
     def evict(self, store: EvictingStore) -> bool:
-        # Evict from the generation with the oldest articles, so that a rebuild and the live projection keep the same ones.
+        # Evict one batch from the generation with the oldest articles, so that a rebuild and the live one keep the same articles.
         return any(map(_evict_batch, sorted(store.generations(), key=_oldest_activity)))
 
     def refresh(self, store: EvictingStore) -> bool:
@@ -40,18 +40,18 @@ class LeastRecentlyActive:
 
     def _refresh_batch(self, store: EvictingStore) -> int:
         """Reload evicted articles that have had an event since, from the article and comment services. Return their number."""
-        stale = store.stale(ARTICLE, PAGE_SIZE_MAX)
+        stale = store.stale(ARTICLE, PAGE_SIZE_MAX)  # The ids whose events were skipped because they were evicted.
         if not stale or (cutoff := store.cutoff(ARTICLE)) is None:
             return 0
         ids = list(stale)
         documents = store.documents(ARTICLE, ids)
         articles = self._by_id(f"{settings.ARTICLE_URL}/v1/articles/states", "id", ids)
         threads = self._by_id(f"{settings.COMMENT_URL}/v1/comment-counts", "article_id", ids)
-        for article_id, before in zip(ids, documents, strict=True):
+        for article_id, old_document in zip(ids, documents, strict=True):
             if article_id in articles:
                 store.merge(ARTICLE, article_id, partial(_refreshed, articles[article_id], threads.get(article_id), cutoff))
-            elif before is not None:
-                store.merge(ARTICLE, article_id, partial(_removed, before))
+            elif old_document is not None:
+                store.merge(ARTICLE, article_id, partial(_removed, old_document))
         store.mark_fresh(ARTICLE, stale)
         return len(ids)
 
@@ -63,21 +63,22 @@ class LeastRecentlyActive:
 
 
 def _oldest_activity(store: EvictingStore) -> int:
-    """Return the activity of the BATCH-th least active article. The very least active may be pinned ones, which never leave."""
+    """Return the highest activity in the next batch to evict. The lowest may be that of a pinned article, which never leaves."""
     return max((score for _, score in store.lowest(BY_ACTIVITY, 0, BATCH, KEPT_MIN)), default=0)
 
 
 def _evict_batch(store: EvictingStore) -> bool:
     """Evict the least recently active articles, and return whether there were any."""
     skip = highest_id = 0
-    while batch := store.lowest(BY_ACTIVITY, skip, BATCH, KEPT_MIN):
-        ids, score = [article_id for article_id, _ in batch], batch[-1][1]
-        # Lists go to the article service below the cutoff, so its id must exceed all ids up to this activity, evicted or not.
+    while batch := store.lowest(BY_ACTIVITY, skip, BATCH, keep=KEPT_MIN):  # (id, score) pairs, by ascending score.
+        ids = [article_id for article_id, _ in batch]
+        _, score = batch[-1]
+        # Lists fetch the ids below `cutoff.id` from the article service. So put it above every article with at most this score.
         highest_id = max(highest_id, store.highest_id(BY_ACTIVITY, score), *map(int, ids))
         cutoff = Cutoff(highest_id + 1, score)
         if store.evict(ARTICLE, ids, partial(_is_evictable, cutoff), projection.change, cutoff):
             return True
-        skip += BATCH
+        skip += BATCH  # None of this batch could be evicted, so try the next.
     return False
 
 
@@ -88,15 +89,16 @@ def _is_evictable(cutoff: Cutoff, document: Document) -> bool:
 
 
 def _refreshed(article: dict[str, Any], thread: dict[str, Any] | None, cutoff: Cutoff, stored: Document | None) -> Change | None:
-    after = projection.take_responses(stored, article, thread)
-    if after == stored or (stored is None and _is_evictable(cutoff, after)):
+    """Merge the services' responses. Returns None, for no write, if nothing changes or the article would be evicted again."""
+    document = projection.take_responses(stored, article, thread)
+    if document == stored or (stored is None and _is_evictable(cutoff, document)):
         return None
-    return replace_document(projection.change, stored, after)
+    return replace_document(projection.change, stored, document)
 
 
-def _removed(before: Document, stored: Document | None) -> Change | None:
+def _removed(old_document: Document, stored: Document | None) -> Change | None:
     """Remove an article that the article service no longer shows, unless an event has changed it since the request."""
-    if stored is None or stored.get("content") != before.get("content"):
+    if stored is None or stored.get("content") != old_document.get("content"):
         return None
     return replace_document(projection.change, stored, {})
 

@@ -32,8 +32,7 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 from read_view import projection
 
 log = logging.getLogger(__name__)
-# How long a caller of `articles` waits for both services together.
-TIMEOUT_SECONDS = 5.0
+TIMEOUT_SECONDS = 5.0  # How long a caller of `articles` waits for both services together.
 CONNECTIONS = 16
 # How many request threads may wait for the owning services at a time, and how long another one waits for a free slot.
 WAITING_MAX = 4
@@ -41,8 +40,7 @@ SLOT_TIMEOUT_SECONDS = 0.3
 # A failure that took at least this long opens the circuit breaker. A quick one holds up no thread, and leaves it closed.
 SLOW_SECONDS = 0.5
 CIRCUIT_OPEN_SECONDS = 2.0
-# How long a page waits to learn whether its reader likes the article. After that it is shown without.
-LIKED_SECONDS = 0.5
+LIKED_SECONDS = 0.5  # How long a page waits to learn whether its reader likes the article. After that it is shown without.
 # The negative cache: how long an id counts as absent, and how many ids it holds. A request is skipped if all its ids are absent.
 ABSENT_SECONDS = 1.0
 ABSENT_MAX = 10_000
@@ -181,28 +179,27 @@ class OwningServices:
         query: dict[str, Any] = {"page_size": size, "view": FULL if whole else SHORT, "authorization": authorization}
         query |= {"board_id": board_id} if board_id is not None else {}
         with self._waiting():
-            found = self._neighbours.get(url, **query, **({"cursor": cursor} if cursor is not None else {})) or NO_PAGE
+            response = self._neighbours.get(url, **query, **({"cursor": cursor} if cursor is not None else {})) or NO_PAGE
             for _ in range(number - 1):
-                if found["next_cursor"] is None:
-                    found = NO_PAGE
+                if response["next_cursor"] is None:
+                    response = NO_PAGE
                     break
-                found = self._neighbours.get(url, **query, cursor=found["next_cursor"]) or NO_PAGE
-            items, pinned = found["items"], found.get("pinned", [])
+                response = self._neighbours.get(url, **query, cursor=response["next_cursor"]) or NO_PAGE
+            items, pinned = response["items"], response.get("pinned", [])
             counts = self._comment_counts([article["id"] for article in items])
             # The pinned articles need a second request, because a full page already has as many ids as one request allows.
             counts |= self._comment_counts([article["id"] for article in pinned if article not in items])
         items, pinned = ([(article, counts.get(article["id"])) for article in group] for group in (items, pinned))
-        return Page(items, found["next_cursor"], pinned)
+        return Page(items, response["next_cursor"], pinned)
 
     def slice(self, *, whole: bool, **query: Any) -> tuple[Listed, bool]:
         """Fetch a part of a list from /v1/articles/slice, and whether more follows. Raises Unavailable if that fails."""
         with self._waiting():
-            found = self._require("slice", view=FULL if whole else SHORT, **query)
-            counts = self._comment_counts([article["id"] for article in found["items"]])
-        return [(article, counts.get(article["id"])) for article in found["items"]], found["has_more"]
+            response = self._require("slice", view=FULL if whole else SHORT, **query)
+            counts = self._comment_counts([article["id"] for article in response["items"]])
+        return [(article, counts.get(article["id"])) for article in response["items"]], response["has_more"]
 
     def count(self, **query: Any) -> int:
-        """Return /v1/articles/total. Raises Unavailable if the article service is down."""
         with self._waiting():
             return int(self._require("total", **query)["total"])
 
@@ -228,10 +225,10 @@ class OwningServices:
             return list(self._require("gone", authorization=AS_SERVICE, ids=",".join(article_ids))["items"])
 
     def _require(self, name: str, **query: Any) -> dict[str, Any]:
-        found = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/{name}", **query)
-        if found is None:
+        response = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/{name}", **query)
+        if response is None:
             raise Unavailable(f"the article service has no /v1/articles/{name}; upgrade it")
-        return found
+        return response
 
     def request_liked(self, article_id: str, authorization: str) -> "Future[bool | None]":
         """Start a request for whether the token's owner likes the article. `wait_for_liked` returns the result."""
@@ -242,11 +239,11 @@ class OwningServices:
             return None
         try:
             url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
-            found = self._neighbours.get(url, authorization=authorization)
+            response = self._neighbours.get(url, authorization=authorization)
         except Unavailable as error:
             log.warning("an article is shown without whether its reader likes it: %s", error)
             return None
-        return bool(found["liked"]) if found is not None else None
+        return bool(response["liked"]) if response is not None else None
 
     def wait_for_liked(self, asked: "Future[bool | None]") -> bool | None:
         """Wait for the result of `request_liked`. After LIKED_SECONDS, return None and open the circuit breaker for likes."""

@@ -25,15 +25,14 @@ from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
-# when you change the parts, the indexes or HANDLERS; a new text of a post raises the sum by itself.
+# when you change the parts, the indexes or HANDLERS; a new optional text field of articles raises the sum by itself.
 SHAPE = 8 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
 # The part with the whole text. It is stored under a key of its own, so that lists need not load it and `tasks.prune` can drop it.
 TEXT = "text"
-# WRITER outlives a deletion, which has to remove the article from its writer's list. The version of LAST_COMMENT is the time of
-# the newest comment in milliseconds, so `take` keeps the latest time. THREAD has the parts that come from the comment service.
-WRITER, LAST_COMMENT = "writer", "last_comment"
-THREAD = ("comments", LAST_COMMENT)
+WRITER = "writer"  # A part of its own, because a tombstone has no writer, and the article must still leave its writer's list.
+LAST_COMMENT = "last_comment"  # Its version is the newest comment's time in milliseconds, so that `take` keeps the latest time.
+THREAD = ("comments", LAST_COMMENT)  # The parts that come from the comment service.
 # The part that says whether the article is locked and pinned. An article that never was either has none.
 MODERATION = "moderation"
 # The sort orders of a list: by age, by the time of the last comment (or else of the creation), and by the number of likes.
@@ -50,11 +49,10 @@ def written(document: Document, envelope: Envelope) -> Document:
     return take_content(document, envelope.data)
 
 
-def deleted(document: Document, envelope: Envelope) -> Document:
-    """Replace the content by a tombstone and drop the text, unless the document has a newer version."""
+def deleted(document: Document, envelope: Envelope) -> Document:  # Replaces the content by a tombstone, and drops the text.
     data = envelope.data
-    after = take(document, "content", {"version": data["version"], "deleted": True, "board_id": data["board_id"]})
-    return {name: part for name, part in after.items() if name != TEXT} if is_deleted(after) else after
+    result = take(document, "content", {"version": data["version"], "deleted": True, "board_id": data["board_id"]})
+    return {name: part for name, part in result.items() if name != TEXT} if is_deleted(result) else result
 
 
 def liked(document: Document, envelope: Envelope) -> Document:
@@ -76,11 +74,11 @@ def comments_counted(document: Document, envelope: Envelope) -> Document:
     data = envelope.data
     if data["comment_version"] < version(document.get("comments")):
         return document
-    others = {name: part for name, part in document.items() if name != LAST_COMMENT}
-    return take_comments(others, data["comment_count"], data["comment_version"], data["last_comment_at"])
+    other_parts = {name: part for name, part in document.items() if name != LAST_COMMENT}
+    return take_comments(other_parts, data["comment_count"], data["comment_version"], data["last_comment_at"])
 
 
-def named(document: Document, envelope: Envelope) -> Document:
+def named(document: Document, envelope: Envelope) -> Document:  # Stores the name of a new account.
     return take(document, "account", {"version": envelope.data["version"], "name": envelope.data["name"]})
 
 
@@ -111,19 +109,19 @@ HANDLERS: dict[str, Handler] = {
 
 def take_content(document: Document | None, article: dict[str, Any]) -> Document:
     """Merge an article from an event or from a response. An item of a short list has an `excerpt` in place of `content`."""
-    known = take(document, WRITER, {"version": 1, "writer_id": article["writer_id"]})
-    is_same = article["version"] == version(known.get("content"))
+    stored = take(document, WRITER, {"version": 1, "writer_id": article["writer_id"]})
+    is_same_version = article["version"] == version(stored.get("content"))
     # Ignore an older version. Take the same version again only if it brings a text that is missing here (see `tasks.prune`).
-    if article["version"] < version(known.get("content")) or (is_same and (TEXT in known or "content" not in article)):
-        return known
+    if article["version"] < version(stored.get("content")) or (is_same_version and (TEXT in stored or "content" not in article)):
+        return stored
     content = {"version": article["version"], **_content_fields(article)}
-    others = {name: part for name, part in known.items() if name != TEXT}
+    other_parts = {name: part for name, part in stored.items() if name != TEXT}
     if "content" not in article:
-        return {**others, "content": {**content, "excerpt": article["excerpt"]}}
+        return {**other_parts, "content": {**content, "excerpt": article["excerpt"]}}
     text = {"version": article["version"], "content": article["content"]}
     if picture := first_picture(article["content"]):
         content["picture"] = picture
-    return {**others, "content": {**content, "excerpt": excerpt(article["content"])}, TEXT: text}
+    return {**other_parts, "content": {**content, "excerpt": excerpt(article["content"])}, TEXT: text}
 
 
 def _content_fields(source: dict[str, Any]) -> dict[str, Any]:
@@ -139,14 +137,14 @@ def take_moderation(document: Document, article: dict[str, Any]) -> Document:
     # During an upgrade, an older article service does not send these fields.
     if "moderation_version" not in article:
         return document
-    found = {"version": article["moderation_version"], "locked": article["locked"], "pinned": article["pinned"]}
-    return take(document, MODERATION, found)
+    part = {"version": article["moderation_version"], "locked": article["locked"], "pinned": article["pinned"]}
+    return take(document, MODERATION, part)
 
 
 def take_comments(document: Document | None, count: int, version: int, written_at: str | None) -> Document:
     """Merge a comment count. `written_at` is the time of a comment, which is kept if it is the latest one so far."""
-    after = take(document, "comments", {"version": version, "count": count})
-    return take(after, LAST_COMMENT, {"version": _ms(written_at)}) if written_at is not None else after
+    result = take(document, "comments", {"version": version, "count": count})
+    return take(result, LAST_COMMENT, {"version": _ms(written_at)}) if written_at is not None else result
 
 
 def _ms(time: str) -> int:
@@ -155,9 +153,9 @@ def _ms(time: str) -> int:
 
 def take_responses(document: Document | None, article: dict[str, Any], comments: dict[str, Any] | None) -> Document:
     """Merge the responses of the article and comment services. `comments` is None if the latter did not respond."""
-    after = take_likes(take_content(document, article), article["like_count"], article["like_version"])
-    after = take_moderation(after, article)
-    return _take_thread(after, comments) if comments is not None else after
+    result = take_likes(take_content(document, article), article["like_count"], article["like_version"])
+    result = take_moderation(result, article)
+    return _take_thread(result, comments) if comments is not None else result
 
 
 def _take_thread(document: Document, comments: dict[str, Any]) -> Document:
@@ -167,29 +165,30 @@ def _take_thread(document: Document, comments: dict[str, Any]) -> Document:
 
 def take(document: Document | None, part: str, found: dict[str, Any]) -> Document:
     """Return the document with `found` as this part if its version is higher, and otherwise unchanged."""
-    known = document or {}
-    if found["version"] <= version(known.get(part)):
-        return known
-    return {**known, part: found}
+    stored = document or {}
+    if found["version"] <= version(stored.get(part)):
+        return stored
+    return {**stored, part: found}
 
 
 def expected(document: Document | None, answers: OwnerResponses) -> Document:
     """Build the document that the owning services' responses imply. `tasks.compare` repairs the parts that differ from it."""
-    article, comments, known = answers["article"], answers["comments"], document or {}
+    article, comments = answers["article"], answers["comments"]
+    stored = document or {}
     assert comments is not None, "the comment service has a count for every id"
     # The comment service withholds the count of a deleted or hidden article, so that count stays as its events left it.
-    thread = {name: known[name] for name in THREAD if name in known} if comments.get("withheld") else _take_thread({}, comments)
+    thread = {name: stored[name] for name in THREAD if name in stored} if comments.get("withheld") else _take_thread({}, comments)
     if article is not None:
-        made = take_responses(thread, article, None)
-        # A pruned text is no difference, and must not be brought back.
-        has_text = TEXT in known or not is_known(document)
-        return made if has_text else {name: part for name, part in made.items() if name != TEXT}
+        result = take_responses(thread, article, None)
+        # If the stored text was pruned, leave the text out, so that the repair does not bring it back.
+        has_text = TEXT in stored or not is_known(document)
+        return result if has_text else {name: part for name, part in result.items() if name != TEXT}
     # The article is deleted or hidden. Its likes stay, and the tombstone gets the lowest version that its event can have.
-    made = {name: part for name, part in known.items() if name not in (*THREAD, TEXT)}
-    if is_known(document) and not is_deleted(known):
-        content = known["content"]
-        made["content"] = {"version": content["version"] + 1, "deleted": True, "board_id": content["board_id"]}
-    return made | thread
+    result = {name: part for name, part in stored.items() if name not in (*THREAD, TEXT)}
+    if is_known(document) and not is_deleted(stored):
+        content = stored["content"]
+        result["content"] = {"version": content["version"] + 1, "deleted": True, "board_id": content["board_id"]}
+    return result | thread
 
 
 def version(part: Any) -> int:
@@ -261,8 +260,7 @@ def live_update(document: Document) -> Document | None:
     }
 
 
-def make_projection() -> DocumentProjection:
-    """Build the projection. The setting PROJECTION names this function."""
+def make_projection() -> DocumentProjection:  # The setting PROJECTION names this function.
     return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=live_update)  # `apart`: parts under their own keys.
 
 
@@ -283,18 +281,18 @@ def moderation(document: Document) -> dict[str, Any]:
 
 def summary(article_id: str, document: Document, writer: Document | None) -> dict[str, Any]:
     """Build the item that lists have for an article. `writer` is the user's document, or None if that has not arrived yet."""
-    content, last = document["content"], version(document.get(LAST_COMMENT))
+    content, last_comment_ms = document["content"], version(document.get(LAST_COMMENT))
     return {
         "id": article_id,
         **_content_fields(content),
-        # A document in the oldest format has no excerpt, and its whole text in this part. It is read until the rebuild ends.
+        # Until a rebuild ends, documents may have the oldest format: no excerpt, and the whole text in the part "content".
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
         "picture": content.get("picture"),
         "writer_name": writer["account"]["name"] if writer is not None else None,
         "version": content["version"],
         **moderation(document),
         **counts(document),
-        "last_comment_at": format_time(datetime.fromtimestamp(last / 1000, UTC)) if last else None,
+        "last_comment_at": format_time(datetime.fromtimestamp(last_comment_ms / 1000, UTC)) if last_comment_ms else None,
     }
 
 

@@ -51,12 +51,9 @@ class Provenance:
     """Where a result came from, and how current the projection is. The API sends this as headers."""
 
     source: str
-    # The age of the last event that the projection has applied; None before the first one.
-    age_ms: int | None
-    # How long ago the consumer was last at the end of all partitions; None if it never was.
-    lag_ms: int | None
-    # Articles with lower ids may have been evicted; None if none was.
-    evicted_below: int | None = None
+    age_ms: int | None  # The age of the last event that the projection has applied; None before the first one.
+    lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if it never was.
+    evicted_below: int | None = None  # Articles with lower ids may have been evicted; None if none was.
 
 
 @dataclass(frozen=True)
@@ -96,8 +93,6 @@ class Page:
 
 @dataclass(frozen=True)
 class Result:
-    """The body of a response, and where its data came from."""
-
     body: dict[str, Any]
     provenance: Provenance
 
@@ -165,26 +160,26 @@ def article_get(
     text and the article service does not respond.
     """
     # This request runs in another thread while the projection is read.
-    liked = _owners().request_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
+    future = _owners().request_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _unavailable_if_valkey_is_down():
         read = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
-        found, source = read.found[0], PROJECTION
-        if read.is_full or not _can_serve(found.document, versions):
-            found, source = _fetch(found, versions)
+        article, source = read.found[0], PROJECTION
+        if read.is_full or not _can_serve(article.document, versions):
+            article, source = _fetch(article, versions)
     provenance = _provenance(source, read)
-    # An evicted article leaves no tombstone when it is deleted or hidden.
-    if found.document is None and not (may_be_evicted(article_id, read.cutoff) and _owners().gone([article_id])):
+    # An evicted article gets no tombstone, so ask the article service whether it is deleted (410) or never existed (404).
+    if article.document is None and not (may_be_evicted(article_id, read.cutoff) and _owners().gone([article_id])):
         raise Missing(article_id, provenance)
-    if found.document is None or projection.is_deleted(found.document):
+    if article.document is None or projection.is_deleted(article.document):
         raise Deleted(article_id, provenance)
-    body = _summary(found, found.document)
+    body = _summary(article, article.document)
     del body["excerpt"]
-    body["content"] = projection.text(found.document)
+    body["content"] = projection.text(article.document)
     # The likes have changed since the caller's earlier response, so the request that was skipped above is needed after all.
     if authorization is not None and liked_known_at not in (None, body["like_version"]):
-        liked = _owners().request_liked(article_id, authorization)
-    body["liked"] = _owners().wait_for_liked(liked) if liked is not None else None
+        future = _owners().request_liked(article_id, authorization)
+    body["liked"] = _owners().wait_for_liked(future) if future is not None else None
     return Result(body, provenance)
 
 
@@ -199,35 +194,35 @@ def _can_serve(document: Document | None, versions: dict[str, int]) -> bool:
     return _has_versions(document, versions) and (projection.is_deleted(document) or projection.text(document) is not None)
 
 
-def _fetch(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
+def _fetch(article: Found, versions: dict[str, int]) -> tuple[Found, str]:
     """Fetch the article from the owning services, and return it with its source.
 
     If they are down, the projection's older version is returned, provided that it has the text or is a tombstone.
     """
-    known = found.document if projection.is_known(found.document) else None
+    stored = article.document if projection.is_known(article.document) else None
     try:
-        document = _owners().articles([found.id])[0]
+        document = _owners().articles([article.id])[0]
         if document is not None and not _has_versions(document, versions):
             # Concurrent reads share one request (see `owners`), which may have been sent before this version was written. A
             # second request is sent after that one has ended, so it sees the write.
-            document = _owners().articles([found.id])[0]
+            document = _owners().articles([article.id])[0]
     except Unavailable:
-        if known is None or (projection.text(known) is None and not projection.is_deleted(known)):
+        if stored is None or (projection.text(stored) is None and not projection.is_deleted(stored)):
             raise
-        return found, PROJECTION
+        return article, PROJECTION
     # The projection has the article but its owner does not: it was deleted or hidden, and that event has not arrived yet.
-    if document is None and known is not None:
+    if document is None and stored is not None:
         document = GONE
     # If the projection lacked the article, the first read could not know its writer.
-    writer = found.other  # `other` is the user's document that WRITER refers to.
+    writer = article.other  # `other` is the user's document that WRITER refers to.
     if document is not None and writer is None and not projection.is_deleted(document):
         writer = _store().documents(USER, [document["content"]["writer_id"]])[0]
-    return Found(found.id, document, writer, found.event), OWNER
+    return Found(article.id, document, writer, article.event), OWNER
 
 
-def _summary(found: Found, document: Document) -> dict[str, Any]:
-    event = dict(zip(("topic", "partition", "offset"), found.event, strict=True)) if found.event is not None else None
-    return {**projection.summary(found.id, document, found.other), "event": event}
+def _summary(article: Found, document: Document) -> dict[str, Any]:
+    event = dict(zip(("topic", "partition", "offset"), article.event, strict=True)) if article.event is not None else None
+    return {**projection.summary(article.id, document, article.other), "event": event}
 
 
 def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result:
@@ -237,10 +232,10 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
     """
     with _unavailable_if_valkey_is_down():
         read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
-        missing = [found.id for found in read.found if read.is_full or not projection.is_known(found.document)]
-        if missing:
+        missing_ids = [found.id for found in read.found if read.is_full or not projection.is_known(found.document)]
+        if missing_ids:
             try:
-                read, source = _with_fetched(read, missing), OWNER
+                read, source = _with_fetched(read, missing_ids), OWNER
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
     found, source = _with_texts(read.found, source) if whole else (read.found, source)
@@ -249,17 +244,17 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
     return Result({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, read))
 
 
-def _with_fetched(read: ReadResult, missing: Sequence[str]) -> ReadResult:
-    """Fetch the `missing` articles and put them into `read`. Reading Valkey again would miss them if it has no room for them."""
-    fetched = dict(zip(missing, _owners().articles(missing), strict=True))
+def _with_fetched(read: ReadResult, missing_ids: Sequence[str]) -> ReadResult:
+    """Fetch the missing articles and put them into `read`. Reading Valkey again would miss them if it has no room for them."""
+    fetched = dict(zip(missing_ids, _owners().articles(missing_ids), strict=True))
     writer_ids = {article_id: document["content"]["writer_id"] for article_id, document in fetched.items() if _is_shown(document)}
     writers = dict(zip(writer_ids, _store().documents(USER, list(writer_ids.values())), strict=True))
-    # The owner must confirm each deletion, because a purge (data erasure) deletes the comments of articles reported as deleted.
-    absent = [article_id for article_id in missing if not fetched[article_id]]
-    gone = _owners().gone([article_id for article_id in absent if read.is_full or may_be_evicted(article_id, read.cutoff)])
+    # A purge (data erasure) deletes the comments of articles reported as deleted. So ask the owner which absent ones really are.
+    absent_ids = [article_id for article_id in missing_ids if not fetched[article_id]]
+    deleted_ids = _owners().gone([key for key in absent_ids if read.is_full or may_be_evicted(key, read.cutoff)])
 
     def completed(article: Found) -> Found:
-        document = fetched[article.id] or (GONE if article.id in gone else article.document)
+        document = fetched[article.id] or (GONE if article.id in deleted_ids else article.document)
         return replace(article, document=document, other=writers.get(article.id))
 
     return replace(read, found=[completed(article) if article.id in fetched else article for article in read.found])
@@ -273,7 +268,8 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     if that page is empty, or if the projection has no such list yet.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
-    names, filters = _list_names(board_id, page.scope), {"board_id": board_id} if board_id is not None else {}
+    names = _list_names(board_id, page.scope)
+    filters = {"board_id": board_id} if board_id is not None else {}
     with _unavailable_if_valkey_is_down():
         read = _read_page(_indexes(names, sort), page, pinned)
         # After an upgrade, the projection in the older document format is read until its rebuild ends. The only lists that every
@@ -299,7 +295,7 @@ def _list_names(board_id: str | None, scope: Scope) -> list[str]:
     return [ALL_BOARDS] if scope.board_ids is None else [f"board:{board_id}" for board_id in scope.board_ids]
 
 
-def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:
+def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:  # A `Ranking` takes one index, or several to merge.
     indexes = tuple(projection.index(name, sort) for name in names)
     return indexes[0] if len(indexes) == 1 else indexes
 
@@ -332,13 +328,13 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
     """
     with _unavailable_if_valkey_is_down():
         read = _read_page(f"writer:{writer_id}", page)
-        partial = _PartialList([f"writer:{writer_id}"], {"writer_id": writer_id}, read, page)
+        partial_list = _PartialList([f"writer:{writer_id}"], {"writer_id": writer_id}, read, page)
         # A writer's index mixes all boards, so only the article service can page through some of them.
         if not page.scope.sees_all:
             total = _owners().count(writer_id=writer_id, authorization=page.authorization)
-            return Result(partial.from_owner(NEW) | {"total": total}, _provenance(OWNER, read))
+            return Result(partial_list.from_owner(NEW) | {"total": total}, _provenance(OWNER, read))
         if read.is_current and (read.cutoff is not None or read.is_full):
-            return partial.result(NEW)
+            return partial_list.result(NEW)
     if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
         raise Unavailable("the lists of writers are being built; try again soon")
     return _page_result(read, page, NEW)
@@ -353,10 +349,10 @@ def _read_page(index: str | tuple[str, ...], page: Page, beside: str | None = No
 
 
 def _page_result(read: ReadResult, page: Page, sort: str, *, with_pinned: bool = False) -> Result:
-    shown = read.found[: page.size]
-    next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(read.found) > page.size else None
-    shown, source = _with_texts(shown, PROJECTION) if page.whole else (shown, PROJECTION)
-    body = {"items": _items(shown, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": read.total}
+    articles = read.found[: page.size]
+    next_cursor = Position(articles[-1].id, sort, articles[-1].score).cursor() if len(read.found) > page.size else None
+    articles, source = _with_texts(articles, PROJECTION) if page.whole else (articles, PROJECTION)
+    body = {"items": _items(articles, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": read.total}
     if with_pinned:
         pinned, source = _with_texts(read.beside, source) if page.whole else (read.beside, source)
         body["pinned"] = _items(pinned, whole=page.whole)
@@ -399,20 +395,21 @@ class _PartialList:
     def result(self, sort: str, *, with_pinned: bool = False) -> Result:
         """Build the page. If the article service is down, a first page is served incomplete, and others raise Unavailable."""
         read, page = self.read, self.page
-        own = _page_result(read, page, sort, with_pinned=with_pinned)
-        body = own.body | {"total": self._total()}
+        projection_result = _page_result(read, page, sort, with_pinned=with_pinned)
+        body = projection_result.body | {"total": self._total()}
         if not self._needs_owner(sort):
-            return Result(body, own.provenance)
+            return Result(body, projection_result.provenance)
         try:
-            if sort == ACTIVE and read.cutoff is not None and not (read.is_full and page.behind is None):
+            starts_while_full = read.is_full and page.behind is None  # Then the order ACTIVE may be stale, so NEW is served.
+            if sort == ACTIVE and read.cutoff is not None and not starts_while_full:
                 return Result(body | self._by_activity(read.cutoff), _provenance(OWNER, read))
             body |= self.from_owner(LIKED if sort == LIKED else NEW)
         except Unavailable as error:
             if not page.is_first or not read.found:
                 raise
             log.warning("the list may not be complete: %s", error)
-            return Result(body, own.provenance)
-        # This page is current, however far the projection is behind.
+            return Result(body, projection_result.provenance)
+        # This page came from the article service alone, so report no lag.
         return Result(body, replace(_provenance(OWNER, read), lag_ms=0))
 
     def _needs_owner(self, sort: str) -> bool:
@@ -423,7 +420,7 @@ class _PartialList:
             return True
         if cutoff is None:
             return False
-        # An evicted article may have any number of likes.
+        # An evicted article may have any number of likes, and evicted articles may follow the projection's last page.
         if sort == LIKED or len(read.found) <= self.page.size:
             return True
         return read.found[-1].score <= cutoff.score if sort == ACTIVE else may_be_evicted(read.found[-1].id, cutoff)
@@ -432,8 +429,8 @@ class _PartialList:
         cutoff = self.read.cutoff
         if cutoff is None:
             return self.read.total
-        old = _owners().total(self.page.scope.cache_key, self.page.authorization, before_id=cutoff.id, **self.filters)
-        return max(self.read.total, old + sum(_store().count_from(name, cutoff.id) for name in self.names))
+        old_count = _owners().total(self.page.scope.cache_key, self.page.authorization, before_id=cutoff.id, **self.filters)
+        return max(self.read.total, old_count + sum(_store().count_from(name, cutoff.id) for name in self.names))
 
     def from_owner(self, sort: str) -> dict[str, Any]:
         """Fetch the page from the article service, by likes or newest first, and return the fields of the response body."""
@@ -442,7 +439,8 @@ class _PartialList:
         if page.behind is not None:
             query |= {"before_id": page.behind.article_id, "like_count": page.behind.score}
         listed, has_more = _owners().slice(whole=page.whole, authorization=page.authorization, **query, **self.filters)
-        cursor = Position(listed[-1][0]["id"], sort, listed[-1][0]["like_count"]).cursor() if has_more else None
+        articles = [article for article, _ in listed]
+        cursor = Position(articles[-1]["id"], sort, articles[-1]["like_count"]).cursor() if has_more else None
         items = _listed_items(listed, self.filters.get("board_id"), whole=page.whole)
         return {"items": items, "next_cursor": cursor, "sort": sort}
 
@@ -453,7 +451,7 @@ class _PartialList:
         """
         page, skip = self.page, (self.page.number - 1) * self.page.size
         active = [article for article in self.read.found if article.score > cutoff.score]
-        if skip:
+        if skip:  # The article service must skip only those items of the earlier pages that belong to the second part.
             earlier = _read_page(_indexes(self.names, ACTIVE), Page(skip, behind=page.behind)).found[:skip]
             skip -= sum(article.score > cutoff.score for article in earlier)
         before_id = page.behind.article_id if page.behind is not None and page.behind.score == 0 else str(cutoff.id)
@@ -462,55 +460,55 @@ class _PartialList:
             whole=page.whole, authorization=page.authorization, before_id=before_id, skip=skip, limit=limit, **self.filters
         )
         # Each pair is an article and its comment counts. Keep only the articles that are not in the first, active part.
-        others = [pair for pair in listed if projection.score(projection.take_responses(None, *pair), ACTIVE) <= cutoff.score]
+        old_pairs = [pair for pair in listed if projection.score(projection.take_responses(None, *pair), ACTIVE) <= cutoff.score]
         items = _items(_with_texts(active, OWNER)[0] if page.whole else active, whole=page.whole)
-        shown = {item["id"] for item in items}
-        older = _listed_items(others, self.filters.get("board_id"), whole=page.whole)
-        items += [item for item in older if item["id"] not in shown]
-        last = Position(listed[-1][0]["id"] if listed else before_id, ACTIVE)
-        return {"items": items, "next_cursor": last.cursor() if has_more else None}
+        item_ids = {item["id"] for item in items}
+        older_items = _listed_items(old_pairs, self.filters.get("board_id"), whole=page.whole)
+        items += [item for item in older_items if item["id"] not in item_ids]
+        next_position = Position(listed[-1][0]["id"] if listed else before_id, ACTIVE)
+        return {"items": items, "next_cursor": next_position.cursor() if has_more else None}
 
 
 def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[dict[str, Any]]:
     """Merge the article service's items with the projection, which may know of a later edit, move or deletion."""
     if not listed:
         return []
-    known = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
+    read_result = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
     writers = _store().documents(USER, [article["writer_id"] for article, _ in listed])
-    found = [
+    articles = [
         Found(stored.id, projection.take_responses(stored.document, article, comments), writer, stored.event)
-        for stored, (article, comments), writer in zip(known.found, listed, writers, strict=True)
+        for stored, (article, comments), writer in zip(read_result.found, listed, writers, strict=True)
     ]
-    items = _items(_with_texts(found, OWNER)[0] if whole else found, whole=whole)
+    items = _items(_with_texts(articles, OWNER)[0] if whole else articles, whole=whole)
     return [item for item in items if board_id in (None, item["board_id"])]
 
 
-def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], str]:
+def _with_texts(articles: Sequence[Found], source: str) -> tuple[Sequence[Found], str]:
     """Fetch the texts that were pruned, in one request. Returns the articles and their source.
 
     If the article service is down, the articles are returned without those texts.
     """
-    missing = [article.id for article in found if _is_shown(article.document) and projection.text(article.document) is None]
-    if not missing:
-        return found, source
+    ids = [article.id for article in articles if _is_shown(article.document) and projection.text(article.document) is None]
+    if not ids:
+        return articles, source
     try:
         with _unavailable_if_valkey_is_down():
-            fetched = dict(zip(missing, _owners().articles(missing), strict=True))
+            fetched = dict(zip(ids, _owners().articles(ids), strict=True))
     except Unavailable as error:
         log.warning("some articles are listed without their content: %s", error)
-        return found, source
-    found = [replace(article, document=fetched[article.id] or GONE) if article.id in fetched else article for article in found]
-    return found, OWNER
+        return articles, source
+    articles = [replace(item, document=fetched[item.id] or GONE) if item.id in fetched else item for item in articles]
+    return articles, OWNER
 
 
 def _is_shown(document: Document | None) -> TypeGuard[Document]:
     return document is not None and projection.is_known(document) and not projection.is_deleted(document)
 
 
-def _items(found: Sequence[Found], *, whole: bool) -> list[dict[str, Any]]:
+def _items(articles: Sequence[Found], *, whole: bool) -> list[dict[str, Any]]:
     """Build the items of a list, without the articles that turned out to be deleted or unknown."""
     return [
         _summary(article, article.document) | ({"content": projection.text(article.document)} if whole else {})
-        for article in found
+        for article in articles
         if _is_shown(article.document)
     ]

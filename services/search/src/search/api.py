@@ -41,7 +41,7 @@ class MomentField(serializers.Field[datetime, Any, str, Any]):
 
     def to_internal_value(self, data: Any) -> datetime:
         try:
-            return datetime.fromisoformat(data.upper() if _RFC_3339.fullmatch(data.upper()) else "")
+            return datetime.fromisoformat(data.upper() if _RFC_3339.fullmatch(data.upper()) else "")  # The empty string fails.
         except ValueError:
             self.fail("invalid")
 
@@ -58,7 +58,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")  # TIER-PLACE-SKIPPED: a `ranking.Cursor`.
+    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")  # The three numbers of a `ranking.Cursor`.
 
 
 class MarkedOutput(serializers.Serializer[Any]):
@@ -145,12 +145,13 @@ class SearchView(APIView):
         options = {name: query[name] for name in ("since", "until", "sort")} | {"scope": scope_of(request)}
         position, by_stems, _ = (query["cursor"] or "").partition(BY_STEMS)
         cursor = Cursor(*map(int, position.split("-"))) if position else None
-        found = selectors.search(query["q"], filters, size=query["page_size"], cursor=cursor, by_stems=bool(by_stems), **options)
-        next_cursor = "-".join(map(str, found.next_cursor)) + (BY_STEMS if found.stems else "") if found.next_cursor else None
-        body = listed(list(map(_hit, found.hits)), next_cursor)
-        body |= {"query": found.stems or query["q"], "without_particles": found.stems is not None}
-        counts = {"count": found.count, "has_more": found.has_more, "partial": found.is_partial}
-        return Response({**body, **counts, "index": {"state": selectors.state_of(found.freshness), **vars(found.freshness)}})
+        result = selectors.search(query["q"], filters, size=query["page_size"], cursor=cursor, by_stems=bool(by_stems), **options)
+        suffix = BY_STEMS if result.stems else ""
+        next_cursor = "-".join(map(str, result.next_cursor)) + suffix if result.next_cursor else None
+        body = listed(list(map(_hit, result.hits)), next_cursor)
+        body |= {"query": result.stems or query["q"], "without_particles": result.stems is not None}
+        counts = {"count": result.count, "has_more": result.has_more, "partial": result.is_partial}
+        return Response({**body, **counts, "index": {"state": selectors.state_of(result.freshness), **vars(result.freshness)}})
 
 
 class EntriesView(APIView):
@@ -161,7 +162,7 @@ class EntriesView(APIView):
             raise PermissionDenied("only those who may read all boards may list the index")
         query = query_of(request, EntriesQuery)
         is_readable = IndexPositions(LIVE).has_current_shape()  # LIVE is the index in use; its shape is its format version.
-        found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []
+        entries = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []
         # The cursor is an entry's `place`: its number in the index, which sorts by creation time.
-        items, next_cursor = page(found, query["page_size"], lambda entry: str(entry.place))
+        items, next_cursor = page(entries, query["page_size"], lambda entry: str(entry.place))
         return Response(listed([{**_fields(entry), "digest": _digest(entry)} for entry in items], next_cursor))

@@ -20,8 +20,7 @@ from servicekit.db.sqlite_lock import write_lock
 
 from search.text import SYMBOLS
 
-# Characters that never occur in the terms of words. They set the terms of filters and titles apart.
-RESERVED = ":^|"
+RESERVED = ":^|"  # Characters that never occur in the terms of words. They set the terms of filters and titles apart.
 # How many pages or rows one transaction of a long task handles, so that the consumer gets the write lock in between.
 STEP_PAGES = 500
 ANYWHERE = 100_000_000  # A distance for FTS5's NEAR() that allows the terms to stand anywhere in a text.
@@ -30,8 +29,9 @@ NO_LIMIT = -1
 STEPS_FACTOR, STEPS_SPARE = 2, 100
 # On PostgreSQL, a search first reads the newest SAMPLE_ROWS rows. Each further time window grows by at most WINDOW_GROWTH_MAX.
 SAMPLE_ROWS, WINDOW_GROWTH_MAX = 300, 32
-# A time bucket is a document number shifted right by these bits. It spans about two minutes, half an hour, and up to four years.
-BUCKET_SHIFTS, BUCKETS_MAX = (29, 33, 37, 41, 45, 49), 32
+# A time bucket is a document number shifted right by these bits, and spans from two minutes (29) to four years (49).
+BUCKET_SHIFTS = (29, 33, 37, 41, 45, 49)
+BUCKETS_MAX = 32  # A query uses the smallest size of which at most this many buckets cover its range.
 # SQL for the array of a row's buckets, one of each size. The last two decimal digits are the shift, which tells the sizes apart.
 _BUCKETS = f"(ARRAY[{', '.join(f'(number >> {shift}) * 100 + {shift}' for shift in BUCKET_SHIFTS)}])"
 # GIN's pending list (the rows that it has not yet indexed) is kept small, because every query reads all of it.
@@ -138,31 +138,32 @@ class Fts5(Engine):
             return []
         match = replace(match, lowest=numbers[-1])
         matches = set(self._near(match, NO_LIMIT, STEPS_FACTOR * steps + STEPS_SPARE)[0])
-        if matches and match.without:
+        if matches and match.without:  # Drop the matches that also have all the excluded phrases.
             unwanted = Match([*match.phrases, *match.without], (), min(matches), max(matches))
             matches -= {number for number, is_match in self.candidates(unwanted, limit) if is_match}
         return [(number, number in matches) for number in numbers]
 
     def _near(self, match: Match, limit: int, steps_max: float = float("inf")) -> tuple[list[int], int]:
         """Return the highest numbers with `match.phrases` that SQLite finds within `steps_max`, and the steps that it took."""
-        numbers, steps = list[int](), itertools.count()
+        numbers: list[int] = []
+        steps = itertools.count()
         phrases = " ".join(f'"{" ".join(terms)}"' for terms in match.phrases)
         rows = f"SELECT keep(rowid) AS kept FROM {self._name} WHERE {self._name} MATCH counted(%s) AND rowid BETWEEN %s AND %s"  # noqa: S608 - fixed names
         statement = f"SELECT count(kept) FROM ({rows} ORDER BY rowid DESC LIMIT {limit:d})"  # noqa: S608 - fixed names
 
-        def counted(query: str) -> str:
-            # Set from inside the running statement, the handler counts only the nested statements with which FTS5 reads pages.
+        def start_counting(query: str) -> str:
+            # The statement calls this first. A handler set that late counts only FTS5's nested statements, which read pages.
             connection.connection.set_progress_handler(lambda: next(steps) > steps_max, 1)
             return query
 
         connection.ensure_connection()
-        connection.connection.create_function("counted", 1, counted)
+        connection.connection.create_function("counted", 1, start_counting)
         # A function collects the rows, because an interrupted statement returns none.
         connection.connection.create_function("keep", 1, numbers.append)
         try:
             run(statement, [f"NEAR({phrases}, {ANYWHERE})", match.lowest, match.highest])
         except OperationalError:
-            if next(steps) <= steps_max:
+            if next(steps) <= steps_max:  # A real error, and not the handler's interruption.
                 raise
         finally:
             connection.connection.set_progress_handler(None, 0)
@@ -196,9 +197,9 @@ class Fts5(Engine):
     def _merge(self, pages: int) -> bool:
         """Run one step of the merge, and return whether there was anything to do."""
         with self.writing():
-            ((before,),) = run("SELECT total_changes()")
+            ((changes_before,),) = run("SELECT total_changes()")
             run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])  # noqa: S608 - fixed names
-            return bool(run("SELECT total_changes()")[0][0] - before >= 2)  # FTS5 documents fewer than two changes as no work.
+            return bool(run("SELECT total_changes()")[0][0] - changes_before >= 2)  # In FTS5, fewer changes mean no work.
 
     def shrink(self) -> None:
         """Delete the data in batches, because each freed page is overwritten. Rows up to 10 are metadata that DROP needs."""
@@ -232,8 +233,8 @@ class Gin(Engine):
     def _condition(self, match: Match) -> tuple[str, list[str]]:
         condition, values = self._all(match.phrases)
         if match.without:
-            unwanted, more = self._all(match.without)
-            condition, values = f"{condition} AND NOT ({unwanted})", values + more
+            unwanted, unwanted_values = self._all(match.without)
+            condition, values = f"{condition} AND NOT ({unwanted})", values + unwanted_values
         return condition, values
 
     def find(self, match: Match, limit: int) -> list[int]:
@@ -248,21 +249,23 @@ class Gin(Engine):
         rows = f"SELECT * FROM {self._name} WHERE number BETWEEN {match.lowest:d} AND {match.highest:d}"  # noqa: S608 - a fixed table
         sample = f"({rows} ORDER BY number DESC LIMIT {SAMPLE_ROWS}) AS sample"
         bounds = f"SELECT (SELECT min(number) FROM ({rows}) AS texts), min(number), max(number) FROM {sample}"  # noqa: S608 - only numbers
-        ((oldest, low, newest),) = run(bounds)
-        found: list[tuple[int, bool]] = []
+        ((oldest, low, newest),) = run(bounds)  # The first window, from `low` to `newest`, has the newest SAMPLE_ROWS rows.
+        (where_sql, where_values), (check_sql, check_values) = where, check
+        values = check_values + where_values
+        results: list[tuple[int, bool]] = []
         if newest is None:
-            return found
-        # OFFSET 0 keeps the planner from choosing between the two indexes. The planner assumes that terms occur
+            return results
+        # OFFSET 0 is an optimization fence that fixes which index is used. The planner assumes that terms occur
         # independently, which is false for a phrase or a Korean word, and after a wrong estimate it would read the whole table.
         window = f"(SELECT * FROM {self._name} WHERE number BETWEEN {low} AND {newest} OFFSET 0) AS texts WHERE TRUE"  # noqa: S608 - only numbers
         while True:
-            matches = f"SELECT number, terms, lexemes FROM {window} AND {where[0]} OFFSET 0"  # noqa: S608 - values are parameters
-            highest = f"SELECT * FROM ({matches}) AS matches ORDER BY number DESC LIMIT {limit - len(found):d}"  # noqa: S608 - as above
-            found += run(f"SELECT number, {check[0]} FROM ({highest}) AS highest ORDER BY number DESC", check[1] + where[1])  # noqa: S608 - as above
-            if len(found) == limit or low <= oldest:
-                return found
-            # Size the next, older window so that, at the rate of matches so far, it has somewhat more than are needed.
-            growth = min(WINDOW_GROWTH_MAX, max(1.5, 1.25 * limit / (len(found) + 1)))
+            matches = f"SELECT number, terms, lexemes FROM {window} AND {where_sql} OFFSET 0"  # noqa: S608 - values are parameters
+            highest = f"SELECT * FROM ({matches}) AS matches ORDER BY number DESC LIMIT {limit - len(results):d}"  # noqa: S608 - as above
+            results += run(f"SELECT number, {check_sql} FROM ({highest}) AS highest ORDER BY number DESC", values)  # noqa: S608 - as above
+            if len(results) == limit or low <= oldest:
+                return results
+            # Widen the searched range by at least half, so that at the rate of matches so far it has 25 % more than `limit`.
+            growth = min(WINDOW_GROWTH_MAX, max(1.5, 1.25 * limit / (len(results) + 1)))
             low, high = max(oldest, newest - int((newest - low + 1) * growth)), low - 1
             window = f"{self._name} WHERE {self._between(low, high)}"
 
@@ -307,7 +310,7 @@ class Gin(Engine):
                 run("SELECT pg_advisory_unlock(%s)", key)
 
     def forget_removed(self) -> None:
-        """Do nothing, because the purge's VACUUM FULL rebuilds the index."""
+        """Do nothing, because `manage.py purge` runs VACUUM FULL, which rebuilds the index."""
 
     def shrink(self) -> None:
         """Do nothing, because dropping a table does not block other writers on PostgreSQL."""

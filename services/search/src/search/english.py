@@ -43,9 +43,9 @@ def stem(word: str) -> str:
     if not (word.isascii() and word.isalpha()) or (len(word) <= SINGULAR_MIN and word.endswith("s")):
         return singular(word)
     # A stemmer holds the word that it works on, so threads cannot share one.
-    found: str = _Stemmer().stemWord(word if word.endswith("ies") else singular(word))
+    stemmed: str = _Stemmer().stemWord(word if word.endswith("ies") else singular(word))
     # `singular` turns `focus` into `focu`. Snowball turns `focused` into `focus`, which must become `focu` too.
-    return singular(found) if found.endswith("us") else found
+    return singular(stemmed) if stemmed.endswith("us") else stemmed
 
 
 def clipped(word: str) -> str | None:

@@ -60,9 +60,9 @@ def first_place(time: datetime) -> int:
 
 
 def filter_terms(kind: str | None, board_id: int | None, writer_id: int | None) -> list[str]:
-    """Encode the filters as index terms, `:KIND` and `:BOARD:WRITER`. The two ids share a term, since each term costs seeks."""
-    where = [f":{board_id or ''}:{writer_id or ''}"] if board_id or writer_id else []
-    return [f":{kind}", *where] if kind else where
+    """Encode the filters as index terms, `:KIND` and `:BOARD:WRITER`. The ids share a term, since each term slows a query."""
+    id_terms = [f":{board_id or ''}:{writer_id or ''}"] if board_id or writer_id else []
+    return [f":{kind}", *id_terms] if kind else id_terms
 
 
 def in_title(terms: Sequence[str]) -> list[str]:
@@ -100,28 +100,26 @@ class Entries:
         return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]  # noqa: S608 - a fixed table; values are parameters
 
     def get(self, article_id: int, comment_id: int) -> Entry:
-        """Return the entry, or an empty one with version 0 if there is none."""
-        found = self._where("article_id = %s AND comment_id = %s", [article_id, comment_id])
-        return found[0] if found else Entry(article_id, comment_id)
+        entries = self._where("article_id = %s AND comment_id = %s", [article_id, comment_id])
+        return entries[0] if entries else Entry(article_id, comment_id)
 
     def comments(self, article_id: int) -> list[Entry]:
         return self._where("article_id = %s AND comment_id > %s ORDER BY place", [article_id, ARTICLE])
 
     def board_of(self, article_id: int) -> tuple[int | None, bool]:
-        """Return the `board_id` and `is_deleted` of an article, without reading its text."""
-        found = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])  # noqa: S608 - fixed names
-        return found[0] if found else (None, False)
+        rows = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])  # noqa: S608 - fixed names
+        return rows[0] if rows else (None, False)
 
     def at(self, places: Sequence[int]) -> list[Entry]:
         """Return the visible entries at these places, in the same order."""
         visible = self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)
-        found = {entry.place: entry for entry in visible}
-        return [found[place] for place in places if place in found]
+        by_place = {entry.place: entry for entry in visible}
+        return [by_place[place] for place in places if place in by_place]
 
     def within(self, scope: Scope, places: Sequence[int]) -> Iterator[int]:
         """Yield the places that a reader with this scope may read. Both the indexed and the current board must be readable."""
-        for first in range(0, len(places), CHECKED_TOGETHER):
-            batch = places[first : first + CHECKED_TOGETHER]
+        for start in range(0, len(places), CHECKED_TOGETHER):
+            batch = places[start : start + CHECKED_TOGETHER]
             rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(batch)})", batch)  # noqa: S608 - fixed names
             articles = {place: article_id for place, article_id, board_id in rows if board_id and scope.may_read_board(board_id)}
             readable = scope.readable(articles.values())
@@ -137,18 +135,17 @@ class Entries:
         return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)  # noqa: S608 - fixed names and a number
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
-        """Return the title and the writer's id of each visible article, by its id."""
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
-        found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
-        return {article_id: (title, writer_id) for article_id, title, writer_id in found}
+        rows = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
+        return {article_id: (title, writer_id) for article_id, title, writer_id in rows}
 
     def new_place(self, created_at: str) -> int:
         """Return the next free place in this millisecond, or in a later one if all its sequence numbers are taken."""
         place, size = first_place(datetime.fromisoformat(created_at)), 1 << SEQUENCE_BITS
         while True:
-            ((taken,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])  # noqa: S608 - fixed names
-            if taken != place + size - 1:
-                return place if taken is None else int(taken) + 1
+            ((highest,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])  # noqa: S608 - fixed names
+            if highest != place + size - 1:
+                return place if highest is None else int(highest) + 1
             place += size
 
     def replace(self, before: Entry, after: Entry) -> None:

@@ -20,8 +20,9 @@ def is_monosyllable(word: str) -> bool:
     if not _MONOSYLLABLE.fullmatch(word):
         return False
     has_final = (ord(word[0]) - ord("가")) % _FINALS > 0
-    # A particle's form depends on whether the syllable has a final consonant. Each string has the forms that do not fit.
-    return len(word) == 1 or word[1] not in ("가는를와랑라" if has_final else "이은을과으")
+    # A particle's form depends on whether the syllable has a final consonant. A wrong form means that it is no particle.
+    wrong_forms = "가는를와랑라" if has_final else "이은을과으"
+    return len(word) == 1 or word[1] not in wrong_forms
 
 
 def short_words(words: Sequence[str]) -> Iterator[str]:

@@ -13,14 +13,12 @@ from search.text import FOLDING, fold
 
 __all__ = ["ELLIPSIS", "LEAD", "MATCHES_MAX", "STARTS_MAX", "STEMMED_MAX", "WORK_MAX", "Marked", "Marker", "Span"]
 LEAD = 40  # The most characters that an excerpt has before its first match.
-# The most matches of one phrase that are highlighted in a text.
-MATCHES_MAX = 50
+MATCHES_MAX = 50  # The most matches of one phrase that are highlighted in a text.
 # The most matches, of all phrases together, that are tried as the start of an excerpt. Each is compared with every phrase.
 STARTS_MAX = 250
 # A bound on the text's length times the query's tokens. With up to eight tokens, even the longest text is searched in full.
 WORK_MAX = 8 << 16
-# The most words of one text that are stemmed to test for a match, for all phrases together.
-STEMMED_MAX = 1000
+STEMMED_MAX = 1000  # The most words of one text that are stemmed to test for a match, for all phrases together.
 Span = tuple[int, int]
 
 
@@ -37,29 +35,32 @@ class Marker:
     def __init__(self, phrases: Sequence[Phrase]) -> None:
         self._patterns = {phrase: re.compile(phrase.pattern) for phrase in phrases}
         # A long run of unspaced script, such as Korean, counts as one token for every four syllables.
-        pieces = max(1, sum(max(len(phrase.terms) // 4, len(phrase.tokens)) for phrase in phrases))
-        self._read_max, self._tries_max = WORK_MAX // pieces, max(1, STEMMED_MAX // pieces)  # Characters; regex searches.
+        token_count = max(1, sum(max(len(phrase.terms) // 4, len(phrase.tokens)) for phrase in phrases))
+        self._read_max = WORK_MAX // token_count  # How many characters of a text are searched.
+        self._tries_max = max(1, STEMMED_MAX // token_count)  # How many regex searches each phrase gets in a text.
 
     def whole(self, text: str) -> Marked:
         return Marked(text, _merged(self._find(text)))
 
     def excerpt(self, text: str) -> Marked:
         """Return the earliest window of LENGTH_MAX characters that shows the most phrases, or the beginning if none match."""
-        found = self._find(text)
-        starts = sorted(start for spans in found for start, _ in spans[: STARTS_MAX // len(found)])
-        first = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in found), default=0)
+        matches = self._find(text)
+        starts = sorted(start for spans in matches for start, _ in spans[: STARTS_MAX // len(matches)])
+        anchor = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in matches), default=0)
         begin = 0
-        if first > LEAD and len(text) > LENGTH_MAX:
-            begin = boundary(text, text.find(" ", first - LEAD, first) + 1 or first - LEAD)  # Do not start inside a word.
-            # Skip a leading space. If the word began too far back, as a long URL may, start inside it so that the match shows.
-            begin = begin + (text[begin] == " ") if first - begin <= LENGTH_MAX - LEAD else first - LEAD
-        before, part, after = window(text, begin)  # `before` and `after` mark the cuts, as with an ellipsis.
+        if anchor > LEAD and len(text) > LENGTH_MAX:
+            space = text.find(" ", anchor - LEAD, anchor)
+            begin = boundary(text, space + 1 if space >= 0 else anchor - LEAD)  # Goes back to the start of a word.
+            if anchor - begin > LENGTH_MAX - LEAD:  # The word is too long, as a URL may be. Start inside it, so the match shows.
+                begin = anchor - LEAD
+            elif text[begin] == " ":
+                begin += 1
+        prefix, part, suffix = window(text, begin)  # Prefix and suffix mark the cuts with an ellipsis.
         end = begin + len(part)
-        shift = len(before) - begin
-        marks = [
-            (max(start, begin) + shift, min(stop, end) + shift) for start, stop in _merged(found) if begin < stop and start < end
-        ]
-        return Marked(before + part + after, marks)
+        shift = len(prefix) - begin  # Turns an offset in the text into one in the excerpt.
+        shown_spans = [(start, stop) for start, stop in _merged(matches) if begin < stop and start < end]
+        marks = [(max(start, begin) + shift, min(stop, end) + shift) for start, stop in shown_spans]
+        return Marked(prefix + part + suffix, marks)
 
     def _spans(self, phrase: Phrase, folded: str) -> Iterator[Span]:
         position = 0
@@ -74,22 +75,22 @@ class Marker:
     def _find(self, text: str) -> list[list[Span]]:
         """Return the ranges in the text at which each phrase occurs."""
         folded = fold(text)[: self._read_max]
-        found = [list(islice(self._spans(phrase, folded), MATCHES_MAX)) for phrase in self._patterns]
-        if text.isascii() or not any(found):
-            return found
+        matches = [list(islice(self._spans(phrase, folded), MATCHES_MAX)) for phrase in self._patterns]
+        if text.isascii() or not any(matches):
+            return matches
         # Map offsets in the folded (normalized) text back: `ß` has become two characters, and invisible ones have vanished.
-        ends = list(accumulate(map(len, map(FOLDING.__getitem__, map(ord, text)))))
-        return [[(bisect_right(ends, start), bisect_left(ends, stop) + 1) for start, stop in spans] for spans in found]
+        ends = list(accumulate(map(len, map(FOLDING.__getitem__, map(ord, text)))))  # Each character's end in the folded text.
+        return [[(bisect_right(ends, start), bisect_left(ends, stop) + 1) for start, stop in spans] for spans in matches]
 
 
 def _has_one_near(spans: Sequence[Span], start: int) -> bool:  # Whether an excerpt from `start` would show a span.
-    following = bisect_left(spans, (start, 0))
-    return following < len(spans) and spans[following][1] <= start + LENGTH_MAX - LEAD
+    index = bisect_left(spans, (start, 0))
+    return index < len(spans) and spans[index][1] <= start + LENGTH_MAX - LEAD
 
 
-def _merged(found: Sequence[Sequence[Span]]) -> list[Span]:  # Joins ranges that overlap or touch.
+def _merged(matches: Sequence[Sequence[Span]]) -> list[Span]:  # Joins ranges that overlap or touch.
     merged: list[Span] = []
-    for start, stop in sorted(span for spans in found for span in spans):
+    for start, stop in sorted(span for spans in matches for span in spans):
         if merged and start <= merged[-1][1]:
             merged[-1] = (merged[-1][0], max(stop, merged[-1][1]))
         else:

@@ -85,8 +85,8 @@ class IndexPositions:
         return {(topic, number): (offset, topic_id) for topic, number, offset, topic_id in rows if (topic, number) in partitions}
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
-        found = self.with_ids(partitions)
-        return {partition: found[partition][0] if partition in found else None for partition in partitions}
+        stored = self.with_ids(partitions)
+        return {partition: stored[partition][0] if partition in stored else None for partition in partitions}
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:  # Stores offset 0 for new partitions.
         wanted = sorted(partitions)
@@ -101,7 +101,6 @@ class IndexPositions:
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
-        """Update a partition's row if its offset is the expected one, and return whether it was."""
         statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"  # noqa: S608 - callers pass literal SQL
         return bool(run(statement, [*values, *partition, expected]))
 

@@ -28,9 +28,8 @@ def article_written(entries: Entries, data: Data) -> None:
     before = entries.get(int(data["article_id"]), ARTICLE)
     place = entries.new_place(data["created_at"]) if before.place is None else before.place
     texts: Data = {name: data.get(name) for name in ("created_at", *POST_TEXTS)}
-    after = Entry(
-        before.article_id, ARTICLE, data["version"], False, place, int(data["board_id"]), int(data["writer_id"]), **texts
-    )  # False is `is_deleted`.
+    board_id, writer_id = int(data["board_id"]), int(data["writer_id"])
+    after = Entry(before.article_id, ARTICLE, data["version"], place=place, board_id=board_id, writer_id=writer_id, **texts)
     _replace_article(entries, before, after)
 
 

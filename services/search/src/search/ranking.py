@@ -47,59 +47,59 @@ def newest(match: Match) -> Scan:
 
 def by_date(match: Match, first: Scan, start: Cursor | None) -> Ranked:
     """Yield enough matches for the largest page, newest first. `first` is the result of `newest`."""
-    found = first if start is None else newest(replace(match, highest=min(match.highest, start.place)))
-    for place in found.places:
+    block = first if start is None else newest(replace(match, highest=min(match.highest, start.place)))
+    for place in block.places:
         yield place, Cursor(ALL, place)
-    if found.resume_at is not None:
-        yield None, Cursor(ALL, found.resume_at)
+    if block.resume_at is not None:
+        yield None, Cursor(ALL, block.resume_at)
 
 
 def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cursor | None) -> Ranked:
     """Yield the matches by relevance. `match.phrases` has the terms of `phrases` first, and then the filters."""
     words = [_root(word) for phrase in phrases for word in phrase.folded.replace(",", "").split()]
-    if start is None and len(first.places) <= BLOCK:
-        yield from _sorted(first, ALL, words)
+    if start is None and len(first.places) <= BLOCK:  # `first`, the result of `newest`, has too few matches to need tiers.
+        yield from _by_score(first, ALL, words)
         return
-    titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]  # The same terms, restricted to titles.
+    title_terms = [in_title(terms) for terms in match.phrases[: len(phrases)]]  # The same terms, restricted to titles.
     tiers = {
-        TITLES: replace(match, phrases=[*titled, *match.phrases[len(phrases) :]]),
-        OTHERS: replace(match, without=titled),
+        TITLES: replace(match, phrases=[*title_terms, *match.phrases[len(phrases) :]]),
+        OTHERS: replace(match, without=title_terms),
         ALL: match,
     }
-    begun, highest, skipped = start or Cursor(TITLES, PLACE_MAX)
-    for tier in (TITLES, OTHERS) if begun == TITLES else (begun,):
+    start_tier, highest, skipped = start or Cursor(TITLES, PLACE_MAX)
+    for tier in (TITLES, OTHERS) if start_tier == TITLES else (start_tier,):
         while True:
             block = scan(LIVE.engine, replace(tiers[tier], highest=min(match.highest, highest)), BLOCK)
             if start is None and (tier, highest) == (TITLES, PLACE_MAX) and block.has_no_match:
-                # No title matches, so the other tier begins with what the first scan has found.
-                yield from _sorted(first._replace(places=first.places[:BLOCK]), OTHERS, words)
+                # No title matches, so `first` is the first block of OTHERS, and its extra last place starts the next block.
+                yield from _by_score(first._replace(places=first.places[:BLOCK]), OTHERS, words)
                 yield from by_relevance(match, phrases, first, Cursor(OTHERS, first.places[BLOCK]))
                 return
-            yield from _sorted(block, tier, words, skipped)
-            if block.resume_at is not None:
+            yield from _by_score(block, tier, words, skipped)
+            if block.resume_at is not None:  # The scan hit its limit, which ends the page.
                 return
-            if len(block.places) < BLOCK:
+            if len(block.places) < BLOCK:  # This tier has no more matches.
                 break
             highest, skipped = block.places[-1] - 1, 0
         highest, skipped = PLACE_MAX, 0  # The next tier starts at the newest text again.
 
 
-def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:  # Yields a block by score.
-    found = Entries(LIVE).beginnings(block.places, READ_MAX) if block.places else []
-    scored = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in found), reverse=True)
-    for rank, (_, place) in islice(enumerate(scored), skipped, None):
+def _by_score(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:  # Yields a block's matches, best first.
+    texts = Entries(LIVE).beginnings(block.places, READ_MAX) if block.places else []
+    scores = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in texts), reverse=True)
+    for rank, (_, place) in islice(enumerate(scores), skipped, None):
         yield place, Cursor(tier, block.start, rank)
     if block.resume_at is not None:
         yield None, Cursor(tier, block.resume_at)
 
 
 def _score(title: str, content: str, words: Sequence[str]) -> float:
-    """Estimate a text's relevance by counting substrings. The engine has found each word, so it counts at least once."""
+    """Estimate a text's relevance by counting substrings. The engine has found each word, so each counts at least once."""
     damping = SATURATION * (1 - LENGTH_WEIGHT + LENGTH_WEIGHT * len(content) / USUAL_LENGTH)
     score, unspaced = 0.0, title.replace(" ", "").replace(",", "")
     for word in words:
         count = content.count(word) or 1
-        # A word of a script without case, such as Korean, and a number may be spaced differently in the title.
+        # Korean words and numbers (not `islower`) may be spaced differently in the title, so longer ones ignore its spaces.
         is_in_title = word in title or (len(word) > 2 and not word.islower() and word in unspaced)
         score += count / (count + damping) + TITLE_WEIGHT * is_in_title
     return score
@@ -107,5 +107,5 @@ def _score(title: str, content: str, words: Sequence[str]) -> float:
 
 def _root(word: str) -> str:
     """Return the prefix that the forms of a word share. A stem may end in a letter that they lack: `batteri`."""
-    found = stem(word)
-    return found if word.startswith(found) else found[:-1]
+    stemmed = stem(word)
+    return stemmed if word.startswith(stemmed) else stemmed[:-1]

@@ -58,13 +58,13 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
         with NEXT.engine.writing():
             NEXT.create()
         try:
-            found = _fill(progress, None if is_republished else IndexPositions(LIVE))
+            result = _fill(progress, None if is_republished else IndexPositions(LIVE))
         except (TopicMissing, NewerVersion) as error:
             raise RebuildFailed(str(error)) from error
         with LIVE.engine.writing():
             LIVE.rename(FORMER)
             NEXT.rename(LIVE)
-    return found
+    return result
 
 
 def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:
@@ -73,15 +73,16 @@ def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> 
     # The topic ids are fetched first, so that the consumer notices if a topic is replaced during the rebuild.
     topics = Topics(servers, "rebuild").describe(TOPICS)
     filling = Filling(indexing, progress)  # Reads without a consumer group. Its `coverages` say which partitions are complete.
-    found = filling.run(servers, TOPICS)
+    result = filling.run(servers, TOPICS)
     require_complete(servers, filling.coverages, live)
     for _ in range(PASSES_MAX):
-        began_ms, before = now_ms(), found.records
-        found = filling.run(servers, TOPICS)
-        if found.records - before < BATCH:
+        began_ms, records_before = now_ms(), result.records
+        result = filling.run(servers, TOPICS)
+        if result.records - records_before < BATCH:  # Less than one batch of the consumer was new, so the index has caught up.
             break
-    positions = indexing.store.begin(filling.coverages)
+    positions = indexing.store.begin(filling.coverages)  # The offset reached in each partition.
     for partition, offset in positions.items():
         indexing.store.bind(Step(*partition, offset, offset), topics[partition[0]].id)  # Stores the topic id; the offset stays.
-    indexing.store.note_progress({key: Progress(offset, offset, True) for key, offset in positions.items()}, began_ms)
-    return found
+    ends = {partition: Progress(offset, offset, is_at_end=True) for partition, offset in positions.items()}
+    indexing.store.note_progress(ends, began_ms)  # Records that the index had no lag when the last pass began.
+    return result

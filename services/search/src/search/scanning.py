@@ -38,14 +38,20 @@ def scan(engine: Engine, match: Match, limit: int) -> Scan:
     if is_exact and match.keep is None:  # `keep` drops the texts that the reader may not see.
         places = engine.find(match, limit)
         return Scan(places, max(places, default=0))
-    places, start, left, size = [], 0, CANDIDATES_MAX, limit + limit // 4
-    while left:
-        size = min(size, left)  # One more than `size` is fetched, to learn where the next batch begins.
+    places = []
+    start = 0  # The highest candidate. A scan that is cut off reports it, because it may have no match to start from.
+    budget = CANDIDATES_MAX
+    size = limit + limit // 4  # A quarter more than needed, because some candidates do not match.
+    while budget:
+        size = min(size, budget)  # One more than `size` is fetched, to learn where the next batch begins.
         batch = [(place, True) for place in engine.find(match, size + 1)] if is_exact else engine.candidates(match, size + 1)
         matches = [place for place, is_match in batch[:size] if is_match]
         places += matches if match.keep is None else islice(match.keep(matches), limit - len(places))
         if len(places) >= limit or len(batch) <= size:
             return Scan(places[:limit], max(places, default=0))
-        start = max(start, batch[0][0])
-        match, left, size = replace(match, highest=batch[size][0]), left - size, size * BATCH_GROWTH
-    return Scan(places, start, match.highest)
+        (highest_place, _), (next_place, _) = batch[0], batch[size]
+        start = max(start, highest_place)
+        match = replace(match, highest=next_place)
+        budget -= size
+        size *= BATCH_GROWTH
+    return Scan(places, start, resume_at=match.highest)
