@@ -46,8 +46,7 @@ TIME_ZONE = "UTC"
 APPEND_SLASH = False
 # How long an HTTP server goes on serving its open keep-alive connections after SIGTERM.
 DRAIN_SECONDS = environment.whole_number("BOARD_DRAIN_SECONDS", 0, smallest=0, largest=300)
-# The dotted names of functions that `manage.py web` calls once, before it serves.
-SERVER_HOOKS: list[str] = []
+SERVER_HOOKS: list[str] = []  # The dotted names of functions that `manage.py web` calls once, before it serves.
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 
@@ -95,7 +94,5 @@ PROJECTION: str | None = None
 GROUP = ""
 # For a read model in database rows: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
 REBUILD: str | None = None
-# Periodic jobs: name of a Celery task -> seconds between two runs.
-JOBS: dict[str, int] = {}
-# The name of the service's Celery queue, if not SERVICE-jobs.
-QUEUE = ""
+JOBS: dict[str, int] = {}  # Periodic jobs: name of a Celery task -> seconds between two runs.
+QUEUE = ""  # The name of the service's Celery queue, if not SERVICE-jobs.

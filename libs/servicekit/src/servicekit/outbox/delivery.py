@@ -51,8 +51,8 @@ class Delivery:
         by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
         for row in rows:
             by_key[row.topic, keys.for_order(row)].append(row)
-        self._ready = deque(by_key.values())
-        # A broker rejects a record batch as a whole. To find the row that is the cause, each of its rows is sent again alone.
+        self._ready = deque(by_key.values())  # The keys whose oldest row may be produced now.
+        # A broker rejects a record batch as a whole. To find the bad row, each row is resent while no other is in flight (alone).
         self._suspects: deque[Rows] = deque()
         self._in_flight = 0
 
@@ -68,10 +68,10 @@ class Delivery:
             self._produce(self._ready.popleft(), is_alone=False)
         if self._suspects and not self._in_flight:
             self._produce(self._suspects.popleft(), is_alone=True)
-        before = self._in_flight
-        if before:
+        in_flight_before = self._in_flight
+        if in_flight_before:
             self._producer.poll(POLL_SECONDS)
-        return self._in_flight < before
+        return self._in_flight < in_flight_before
 
     def _produce(self, rows: Rows, *, is_alone: bool) -> None:
         row = rows[0]
@@ -85,36 +85,36 @@ class Delivery:
                 key=key,
                 value=value,
                 headers=[("content-type", CONTENT_TYPE), *self._headers(row), *span.headers],
-                on_delivery=partial(self._reported, rows, is_alone, span),
+                on_delivery=partial(self._on_report, rows, is_alone, span),
                 **({} if partition is None else {"partition": partition}),
             )
         except HistoryMissing:
             self.refused[row] = NO_HISTORY  # The key's partition cannot be determined.
-        except KafkaException as error:
-            self._failed(rows, error.args[0], is_alone=True)
-        except BufferError as error:
+        except KafkaException as error:  # The client has rejected this very row, so no other row can be the cause.
+            self._record_error(rows, error.args[0], is_alone=True)
+        except BufferError as error:  # The producer's queue is full. The row stays unsent, for a later batch.
             self.errors.append(str(error))
         except Exception as error:  # noqa: BLE001 - a damaged row can cause any, and must not stop the other rows
             self.refused[row] = of_exception(row, error)
         else:
             self._in_flight += 1
 
-    def _reported(self, rows: Rows, is_alone: bool, span: SendSpan, error: KafkaError | None, message: Message | None) -> None:
+    def _on_report(self, rows: Rows, is_alone: bool, span: SendSpan, error: KafkaError | None, message: Message | None) -> None:
         """Handle the delivery report for the first of `rows`. After a success the next row of that key may go."""
         self._in_flight -= 1
         span.end(error.name() if error is not None else None)
         if error is not None:
-            self._failed(rows, error, is_alone=is_alone)
+            self._record_error(rows, error, is_alone=is_alone)
             return
         row = rows.popleft()
         self.acknowledged.append(row.id)
-        # A broker that recognizes a duplicate batch may no longer know its offset.
+        # A broker that recognizes a duplicate batch may no longer know its offset. Such a row is left out of `placed`.
         if message is not None and (offset := message.offset()) is not None and offset >= 0:
             self.placed.append((row, int(message.partition() or 0), offset))
         if rows:
             self._ready.append(rows)
 
-    def _failed(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
+    def _record_error(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
         """Classify an error. A topic error (OF_TOPIC) refuses the row; a record error (OF_EVENT) only if it was sent alone."""
         name = error.name()
         if name in OF_TOPIC or (name in OF_EVENT and is_alone):

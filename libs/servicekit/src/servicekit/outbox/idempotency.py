@@ -56,16 +56,16 @@ def claim(
     digest = hashlib.sha256(repr(given).encode()).hexdigest()
     row = IdempotencyKey(caller_id=caller_id, key=key, digest=digest, created_id=new_id)
     keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed", is_needed=False))
-    # Insert the key unless it exists, and then lock whichever row is there. Its id tells whether this request came first.
+    # Insert the key unless it exists, and then lock whichever row is there. Its `created_id` tells which request came first.
     keys.bulk_create([row], ignore_conflicts=True)
-    known = keys.select_for_update().get(caller_id=caller_id, key=key)
-    if known.created_id == new_id:
+    stored_row = keys.select_for_update().get(caller_id=caller_id, key=key)
+    if stored_row.created_id == new_id:
         return None
-    before = find(known.created_id)
-    if before is None:
+    earlier_object = find(stored_row.created_id)
+    if earlier_object is None:
         # The object was deleted since; the key now refers to the new one.
-        known.digest, known.created_id = digest, new_id
-        known.save(using=keys.db)
-    elif known.digest not in (digest, ""):  # Erasing deleted data empties the digest, which then matches all.
+        stored_row.digest, stored_row.created_id = digest, new_id
+        stored_row.save(using=keys.db)
+    elif stored_row.digest not in (digest, ""):  # A purge of deleted data empties digests. An empty one matches any data.
         raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
-    return before
+    return earlier_object

@@ -22,8 +22,7 @@ RENEW_AFTER_MS = 2_000
 # A lease that ends later than this from now was renewed before the clock was set back, and counts as expired. The margin is for
 # the clocks of other machines.
 AHEAD_MAX_MS = LEASE_MS + 60_000
-# When this process last renewed its lease, so that not every batch needs a query.
-_renewed_ms: dict[uuid.UUID, int] = {}
+_renewed_ms: dict[uuid.UUID, int] = {}  # When this process last renewed its lease, so that not every batch needs a query.
 
 
 def hold(holder: uuid.UUID, using: str | None = None) -> bool:
@@ -63,8 +62,7 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
         with transaction.atomic(alias):
             RelayLease.objects.using(alias).create(name=NAME, holder=holder, expires_ms=now + LEASE_MS)
     except IntegrityError:
-        # Another relay has created the row first.
-        return False
+        return False  # Another relay has created the row first.
     return True
 
 

@@ -66,8 +66,7 @@ class IdempotencyKey(models.Model):
 
     caller_id = models.BigIntegerField()
     key = models.CharField(max_length=255)
-    # The SHA-256 of the request's data in hexadecimal.
-    digest = models.CharField(max_length=64)
+    digest = models.CharField(max_length=64)  # The SHA-256 of the request's data in hexadecimal.
     created_id = models.BigIntegerField()
     created_at = models.DateTimeField(auto_now_add=True)
 
@@ -86,8 +85,7 @@ class LogStanding(models.Model):
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)  # Always 1, so that there is only one row.
     database = models.UUIDField()
-    # Null if the database had already published events before this table was added.
-    created_at = models.DateTimeField(null=True)
+    created_at = models.DateTimeField(null=True)  # Null if the database had already published events before this table was added.
     # The highest id of a sent event. That event's row may have been pruned since.
     highest_sent = models.BigIntegerField(default=0)
     is_examined = models.BooleanField(default=False)  # Whether the log has ever been compared with this database up to its end.

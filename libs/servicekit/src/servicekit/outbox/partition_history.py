@@ -1,10 +1,10 @@
 """Chooses partitions so that a key stays in its partition when its topic gets more of them (ADR 0094).
 
 Kafka's clients hash a key modulo the present number of partitions, so adding partitions moves most keys. Here a key is a
-snowflake id, which contains its creation time, and is hashed modulo the number that was in force when the id was made. The topic
-HISTORY_TOPIC lists those numbers. A new one takes effect a minute after it was written, and by then every relay (the outbox's
-producer) has read it. A new number is announced before the partitions are added, so a topic with more partitions than the history
-accounts for shows that records are missing.
+snowflake id, which contains its creation time, and is hashed modulo the number that was in force when the id was made.
+HISTORY_TOPIC has two kinds of records. A period sets the number for new ids, and begins a minute after it was written, so that
+every producer reads it in time. An announcement names a higher number before the partitions are added. So if a topic has more
+partitions than were announced, the history has lost records.
 """
 
 import json
@@ -19,15 +19,14 @@ from tinykraft_wire.client.partitioner import partition_for_key
 from servicekit.ids import made_at
 
 HISTORY_TOPIC = "partition-history"
-# Topics with up to this many partitions need no history.
-DEFAULT_PARTITIONS = 3
+DEFAULT_PARTITIONS = 3  # Topics with up to this many partitions need no history.
 # An id that is further ahead of the clock was not made by a generator, so its time means nothing.
 FUTURE_SECONDS = 24 * 3600
 _ID_DIGITS_MAX = 19
 
 
 class Period(NamedTuple):
-    """A record of the history: ids that are made from `from_ms` on, in Unix time, are spread over so many partitions."""
+    """A record of the history: ids that are made from `from_ms` on, in Unix time, are spread over `partitions` partitions."""
 
     from_ms: int
     partitions: int
@@ -55,13 +54,14 @@ class History:
 def partition_of(key: bytes, history: Sequence[Period], initial: int) -> int:
     """Return the key's partition. `initial` is the number of partitions before the first period."""
     # A key that is no plausible id counts as made at time 0. The newest period that had begun by then applies.
-    made = made_at(int(key)).timestamp() if key.isdigit() and len(key) <= _ID_DIGITS_MAX else 0
-    made_ms = round(made * 1000) if made < time.time() + FUTURE_SECONDS else 0
-    return partition_for_key(key, next((period.partitions for period in reversed(history) if period.from_ms <= made_ms), initial))
+    made_seconds = made_at(int(key)).timestamp() if key.isdigit() and len(key) <= _ID_DIGITS_MAX else 0
+    made_ms = round(made_seconds * 1000) if made_seconds < time.time() + FUTURE_SECONDS else 0
+    partition_count = next((period.partitions for period in reversed(history) if period.from_ms <= made_ms), initial)
+    return partition_for_key(key, partition_count)
 
 
 def parse_period(value: bytes | None) -> Period | None:
-    """Return None for a record that is not a period. All readers skip it, so they still agree."""
+    """Return None for a record that is not a period. Every producer skips a malformed one, so all choose the same partitions."""
     try:
         fields = json.loads(value or b"")
         period = Period(int(fields["from_ms"]), int(fields["partitions"]))

@@ -18,10 +18,10 @@ from servicekit.outbox.refusals import NO_HISTORY, reason_of
 from servicekit.runtime.kafka_reader import is_end, reader
 from servicekit.runtime.project import bootstrap_servers, outbox_creates_topics, service_name
 
-# How long the history is cached. A period is announced a minute ahead, and the rest allows for slow writes and clock skew.
+# How long the history is cached. A period is written 60 s before it begins; the other 40 s allow for slow writes and clock skew.
 CACHE_SECONDS = 20.0
 TIMEOUT_SECONDS = 3.0
-# Used for a missing topic. No topic has this partition, so the send fails with the reason, even if the topic appears meanwhile.
+# No topic has this partition. Choosing it for a missing topic makes the send fail, even if the topic is created meanwhile.
 _NO_PARTITION = 2**31 - 2
 
 
@@ -42,7 +42,8 @@ def _read() -> History:
     with closing(reader(bootstrap_servers(), f"{service_name()}-relay", tells_end=True, is_quiet=True)) as consumer:
         consumer.assign([TopicPartition(HISTORY_TOPIC, 0, OFFSET_BEGINNING)])
         while (message := consumer.poll(TIMEOUT_SECONDS)) is not None:
-            history = history or History(has_beginning=message.offset() == 0)
+            if history is None:  # The first message shows whether the oldest records were deleted.
+                history = History(has_beginning=message.offset() == 0)
             if is_end(message):
                 return history
             if (error := message.error()) is not None:
@@ -61,8 +62,7 @@ class Partitioner:
     def __init__(self) -> None:
         self._history: list[Period] = []
         self._initial: dict[str, int] = {}  # The number of partitions of each topic before the first period.
-        # The number of partitions of each topic that exists.
-        self._counts: dict[str, int] = {}
+        self._counts: dict[str, int] = {}  # The present number of partitions of each topic that exists.
         self._read_at = -math.inf
         self._needs_history = getattr(settings, "OUTBOX_NEEDS_PARTITION_HISTORY", False)
         self._is_history_missing = False
@@ -73,28 +73,31 @@ class Partitioner:
         Raises HistoryMissing, and so does `choose` until a later call succeeds. Raises KafkaException if a request fails.
         """
         self._initial = {kind.topic: kind.partitions for kind in KINDS.values()}
-        # Ids follow the wall clock, which unlike the monotonic one also runs while the machine sleeps.
-        wanted, now = self._initial.keys() & topics, time.time()
-        if not wanted or (all(map(self._is_ready, wanted)) and 0 <= now - self._read_at < CACHE_SECONDS):
+        event_topics = self._initial.keys() & topics
+        now = time.time()  # The cache must age by the wall clock, as ids do. The monotonic clock stops while the machine sleeps.
+        is_cache_fresh = 0 <= now - self._read_at < CACHE_SECONDS
+        if not event_topics or (all(map(self._has_initial_partitions, event_topics)) and is_cache_fresh):
             return
-        found = producer.list_topics(timeout=TIMEOUT_SECONDS).topics
-        self._counts = {name: len(found[name].partitions) for name in self._initial if name in found and found[name].partitions}
-        self._read_at, self._is_history_missing = -math.inf, True
-        self._update_history(_read() if HISTORY_TOPIC in found else History())
+        metadata = producer.list_topics(timeout=TIMEOUT_SECONDS).topics
+        self._counts = {name: count for name in self._initial if name in metadata and (count := len(metadata[name].partitions))}
+        self._read_at, self._is_history_missing = -math.inf, True  # These values remain if the next line raises.
+        self._update_history(_read() if HISTORY_TOPIC in metadata else History())
         self._read_at, self._is_history_missing = now, False
 
     def _update_history(self, history: History) -> None:
         """Cache this history, unless only the cached one explains the partition counts. Raises HistoryMissing if neither does."""
-        if not history.has_beginning:
+        if not history.has_beginning:  # Without its early periods it would misplace old keys, so it counts as empty.
             history = History()
-        unexplained = {count for name, count in self._counts.items() if count > max(history.announced, self._initial[name])}
+        # Every increase of partitions is announced in the history first, so a higher count shows that records are missing.
+        excess_counts = {count for name, count in self._counts.items() if count > max(history.announced, self._initial[name])}
         # An empty history also replaces the cached one if no topic has grown, because the cluster is then a new one.
-        if history.periods or (self._counts and not unexplained):
+        if history.periods or (self._counts and not excess_counts):
             self._history = history.periods
-        if self._needs_history and unexplained - {period.partitions for period in self._history[-1:]}:
+        newest_cached_count = {period.partitions for period in self._history[-1:]}  # Empty if no period is cached.
+        if self._needs_history and not excess_counts <= newest_cached_count:
             raise HistoryMissing
 
-    def _is_ready(self, topic: str) -> bool:
+    def _has_initial_partitions(self, topic: str) -> bool:
         return topic in self._counts and self._counts[topic] >= self._initial[topic]
 
     def choose(self, topic: str, key: bytes) -> int | None:
@@ -103,6 +106,7 @@ class Partitioner:
             return None
         if self._is_history_missing:
             raise HistoryMissing
-        if self._is_ready(topic) or self._history:
+        if self._has_initial_partitions(topic) or self._history:
             return partition_of(key, self._history, self._initial[topic])
+        # The topic is missing or has too few partitions. The client chooses, unless the topic is missing and may not be created.
         return _NO_PARTITION if self._needs_history and topic not in self._counts and not outbox_creates_topics() else None

@@ -26,10 +26,8 @@ from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.runtime.project import service_name
 
 HEADER = "outbox"
-_HEADER_VALUE = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")  # SERVICE/DATABASE-UUID/ROW-ID
-Partition = tuple[str, int]
-
-
+_HEADER_VALUE = re.compile(r"(?P<service>.+)/(?P<database>[0-9a-f]{32})/(?P<row_id>[0-9]{1,18})")
+Partition = tuple[str, int]  # The topic and the number of the partition.
 _CAUSES = {
     Fault.CUT_LOG: "the beginning of the log was deleted",
     Fault.OLDER_LOG: "the log lacks its newest events",
@@ -56,8 +54,8 @@ class SourceHeader(NamedTuple):
     def of(cls, headers: Iterable[tuple[str, bytes | str | None]]) -> Self | None:
         """Parse the header. Return None if it is missing or malformed."""
         value = dict(headers).get(HEADER)
-        found = _HEADER_VALUE.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
-        return cls(found[1], found[2], int(found[3])) if found is not None else None
+        match = _HEADER_VALUE.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
+        return cls(match["service"], match["database"], int(match["row_id"])) if match is not None else None
 
 
 def is_enabled() -> bool:
@@ -70,14 +68,14 @@ def digest(value: bytes | None) -> str:
 
 def standing() -> LogStanding:
     """Return the single `LogStanding` row. The first call creates it, with a new id for this database."""
-    found = LogStanding.objects.first()
-    if found is None:
+    row = LogStanding.objects.first()
+    if row is None:
         with write_lock():
             LogStanding.objects.bulk_create(
                 [LogStanding(database=uuid.uuid4(), created_at=timezone.now())], ignore_conflicts=True
             )
-        found = LogStanding.objects.get()
-    return found
+        row = LogStanding.objects.get()
+    return row
 
 
 def positions() -> dict[Partition, LogPosition]:
@@ -86,8 +84,8 @@ def positions() -> dict[Partition, LogPosition]:
 
 def state() -> str:
     """Return one of `faults.STATES`."""
-    found = LogStanding.objects.first() or LogStanding()
-    return found.fault or (AGREES if found.is_examined else NOT_EXAMINED)
+    row = LogStanding.objects.first() or LogStanding()
+    return row.fault or (AGREES if row.is_examined else NOT_EXAMINED)
 
 
 def cause(found: LogStanding) -> str:
@@ -106,7 +104,7 @@ class Sending:
     """
 
     def __init__(self) -> None:
-        self._standing, self._before = standing(), positions()
+        self._standing, self._old_positions = standing(), positions()
 
     def headers(self, row: OutboxEvent) -> list[tuple[str, str]]:
         return [(HEADER, f"{service_name()}/{self._standing.database.hex}/{row.id}")]
@@ -118,23 +116,24 @@ class Sending:
         """
         highest = max(row_ids, default=0)
         LogStanding.objects.filter(highest_sent__lt=highest).update(highest_sent=highest)
-        # In a dict the last entry wins: `first` gets each partition's first offset, and the loop gets its last row.
-        first = {(row.topic, number): offset for row, number, offset in reversed(placed)}
-        for partition, (row, offset) in {(row.topic, number): (row, offset) for row, number, offset in placed}.items():
-            before = self._before.get(partition)
-            stored = _position(partition, exists=before is not None)
-            if before is not None and first[partition] < before.sent:
+        first_offsets = {(row.topic, number): offset for row, number, offset in reversed(placed)}  # The last entry wins.
+        last_records = {(row.topic, number): (row, offset) for row, number, offset in placed}
+        for (topic, number), (row, offset) in last_records.items():
+            old_position = self._old_positions.get((topic, number))
+            first_offset = first_offsets[topic, number]
+            position_row = _position((topic, number), exists=old_position is not None)
+            if old_position is not None and first_offset < old_position.sent:
                 # The broker has reused an offset that it had already acknowledged, so the log has lost records.
-                evidence = f"{row.topic}-{partition[1]} had reached offset {before.sent}, and went on at {first[partition]}"
+                evidence = f"{topic}-{number} had reached offset {old_position.sent}, and went on at {first_offset}"
                 notice(self._standing, Fault.OLDER_LOG, evidence, is_new=True)
-                stored = stored.filter(sent=before.sent)
+                position_row = position_row.filter(sent=old_position.sent)  # Move it back, unless it has changed meanwhile.
             else:
-                # Never move back a position that another relay has advanced meanwhile.
-                stored = stored.filter(sent__lte=offset)
-            stored.update(sent=offset + 1, digest=digest(bytes(row.value)))
+                position_row = position_row.filter(sent__lte=offset)  # Keep a position that another relay has advanced further.
+            position_row.update(sent=offset + 1, digest=digest(bytes(row.value)))
 
 
 def _position(partition: Partition, *, exists: bool = False) -> QuerySet[LogPosition]:
+    """Return a query for the partition's row. A missing row is created first, unless the caller knows that it `exists`."""
     if not exists:
         LogPosition.objects.bulk_create([LogPosition(topic=partition[0], partition=partition[1])], ignore_conflicts=True)
     return LogPosition.objects.filter(topic=partition[0], partition=partition[1])
@@ -147,16 +146,16 @@ def _locked() -> Iterator[LogStanding]:
 
 
 def notice(seen: LogStanding, fault: Fault, evidence: str, *, is_new: bool = False) -> None:
-    """Record a fault if it is worse than the known one, unless the revision has changed since `seen` was read.
+    """Record a fault if it is worse (later in `Fault`) than the known one, unless the revision has changed since `seen` was read.
 
     `is_new` means that the fault has only just occurred. Its time is then recorded even if it is not worse.
     """
     is_worse = not seen.fault or list(Fault).index(fault) > list(Fault).index(Fault(seen.fault))
     if is_worse or is_new:
-        named = {"fault": fault, "evidence": evidence} if is_worse else {}
+        fault_fields = {"fault": fault, "evidence": evidence} if is_worse else {}
         with write_lock():
-            same = LogStanding.objects.filter(revision=seen.revision)
-            same.update(**named, noticed_at=timezone.now(), revision=F("revision") + 1)
+            unchanged_row = LogStanding.objects.filter(revision=seen.revision)
+            unchanged_row.update(**fault_fields, noticed_at=timezone.now(), revision=F("revision") + 1)
 
 
 def note_examined(seen: LogStanding) -> None:
@@ -168,24 +167,24 @@ def note_examined(seen: LogStanding) -> None:
 
 def move(seen: LogStanding, partition: Partition, **fields: Any) -> None:
     """Update fields of a partition's row, unless the revision has changed since `seen` was read."""
-    with _locked() as present:
-        if present.revision == seen.revision:
+    with _locked() as locked_row:
+        if locked_row.revision == seen.revision:
             _position(partition).update(**fields)
 
 
 def start_over(topic_ids: Mapping[Partition, str], begins: Mapping[Partition, int]) -> LogStanding:
     """Reset the positions for a repair that begins at the offsets `begins`. The fault stays recorded until `clear`."""
-    with _locked() as present:
-        # The former log may have had more partitions. Their rows would look like a lost log when this one gets as many.
+    with _locked() as locked_row:
+        # Delete the rows of partitions that only the former log had. They would suggest a loss once those are added again.
         for partition in positions().keys() - begins.keys():
             _position(partition, exists=True).delete()
         for partition, offset in begins.items():
             _position(partition).update(topic_id=topic_ids[partition], sent=0, digest="", examined=offset, covered=0)
-        present.revision += 1
-        # A database that was restored from a backup may assign the same row ids again.
-        present.highest_sent = OutboxEvent.objects.filter(sent_at__isnull=False).aggregate(last=Max("id"))["last"] or 0
-        present.save(update_fields=["revision", "highest_sent"])
-    return present
+        locked_row.revision += 1
+        # Recompute the highest sent id, because a database that was restored from a backup may assign the same row ids again.
+        locked_row.highest_sent = OutboxEvent.objects.filter(sent_at__isnull=False).aggregate(last=Max("id"))["last"] or 0
+        locked_row.save(update_fields=["revision", "highest_sent"])
+    return locked_row
 
 
 def cover(begins: Mapping[Partition, int]) -> None:
@@ -198,5 +197,5 @@ def cover(begins: Mapping[Partition, int]) -> None:
 def clear(seen: LogStanding) -> None:
     """Remove the fault after a republish, unless another one was recorded since `seen` was read."""
     with write_lock():
-        faulty = LogStanding.objects.filter(revision=seen.revision).exclude(fault="")
-        faulty.update(fault="", evidence="", noticed_at=None, revision=F("revision") + 1)
+        faulty_row = LogStanding.objects.filter(revision=seen.revision).exclude(fault="")
+        faulty_row.update(fault="", evidence="", noticed_at=None, revision=F("revision") + 1)

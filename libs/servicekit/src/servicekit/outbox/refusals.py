@@ -26,8 +26,7 @@ TASK_NOT_SENT = "TASK_NOT_SENT"  # The row holds a Celery task, which Celery's b
 NOT_ACKNOWLEDGED = "NOT_ACKNOWLEDGED"
 # The relay (the outbox's sender) holds the row back itself, because it cannot tell the partition of its key (`partitioning`).
 NO_HISTORY = "NO_PARTITION_HISTORY"
-# The prefix of a refusal that quotes a Python exception.
-_RAISED = "! "
+_RAISED = "! "  # The prefix of a refusal that quotes a Python exception.
 # Errors that affect a whole topic (OF_TOPIC) or a single event (OF_EVENT), by librdkafka's names, with advice for the operator.
 # Any other error counts as a temporary outage.
 OF_TOPIC = {

@@ -48,19 +48,18 @@ from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# With reliable wake-ups, a relay that has been idle for IDLE_AFTER_SECONDS polls only as often as it must renew its lease.
+# If writers can wake it through Valkey, a relay that has been idle for IDLE_AFTER_SECONDS polls only when it renews its lease.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
 # How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
 BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
-# How long sent events and idempotency keys are kept.
-KEEP = timedelta(days=1)
+KEEP = timedelta(days=1)  # How long sent events and idempotency keys are kept.
 DELIVERY_TIMEOUT_MS = 10_000
 # How long a topic may be unknown before it counts as missing. This must be below the delivery timeout, or a missing topic would
 # be mistaken for an outage.
 MISSING_AFTER_MS = 2000
-# The producer keeps refusing the events of a missing topic until it has refreshed its metadata.
+# Kept short, because the producer notices that a missing topic was created only when it refreshes its metadata.
 METADATA_REFRESH_MS = 5000
 METADATA_TIMEOUT_SECONDS = 2.0
 # Longer than a leader election. A topic that fails for this long has a problem of its own, and its rows count as refused.
@@ -71,6 +70,7 @@ TASK_WAIT_SECONDS = 0.2
 CONNECTION_SECONDS = 300.0
 # With several databases: how often the relay checks whether a missing outbox table has been migrated since.
 TABLE_POLL_SECONDS = 5.0
+_ANY_UNSENT_ROW = "SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"
 
 
 def make_producer() -> Producer:
@@ -109,11 +109,10 @@ class Relay:
         self._partitioner = Partitioner()
         self._problem: str | None = None
         self._refused: list[refusals.Refused] = []
-        self._failures = 0
+        self._failures = 0  # The number of batches in a row that have failed.
         # For each topic, since when its deliveries have been failing with errors that are usually temporary.
         self._failing_since: dict[str, float] = {}
-        # Since when this relay has held the lease and found the outbox empty.
-        self._idle_since = math.inf
+        self._idle_since = math.inf  # Since when this relay has held the lease and found the outbox empty; inf if not idle.
         self._connection_checked_at = time.monotonic()
         # With several databases, some may lack the outbox's tables, so the relay has to check first.
         self._has_table = len(databases.aliases()) == 1
@@ -133,7 +132,8 @@ class Relay:
     def run(self, stop: threading.Event) -> None:
         """Send batches until `stop` is set, and then release the lease."""
         self._stop = stop
-        listener, linger = WakeupListener(), Linger(BATCH_ROWS)  # Writers' wake-ups end a wait; short pauses enlarge batches.
+        listener = WakeupListener()  # Writers send a wake-up after each commit, which ends a wait early.
+        linger = Linger(BATCH_ROWS)  # Under load it asks for short pauses, so that batches get larger.
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
         while not stop.is_set():
             if count := self._run_once(stop):
@@ -150,9 +150,9 @@ class Relay:
         connections[self._alias].close()
 
     def _run_once(self, stop: threading.Event) -> int:
-        """Send one batch if this relay holds the lease, and return the rows read. After an error, back off and return 0."""
-        # Assume that the relay is not idle. The time is put back below if this call finds nothing to do.
-        idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
+        """Send one batch if this relay holds the lease, and return its number of rows. After an error, wait and return 0."""
+        idle_since = min(self._idle_since, time.monotonic())
+        self._idle_since = math.inf  # Not idle, unless the end of this call finds that there was nothing to do.
         try:
             if not self._finds_table() or not self._hold_lease():
                 # Another relay holds the lease, or this database has no outbox. Standing by is not a problem.
@@ -176,7 +176,11 @@ class Relay:
         return count
 
     def _finds_table(self) -> bool:
-        """Return whether the outbox table exists. Errors only warn if the database is merely presumed to have an outbox."""
+        """Return whether the outbox table exists.
+
+        A "presumed" database is listed only because Django's routers write to it, and may have no outbox. So until its table has
+        been found, its errors are only warnings.
+        """
         try:
             self._prepare_connection()
             self._has_table = self._has_table or databases.has_table(self._alias)
@@ -192,7 +196,7 @@ class Relay:
         return self._has_table
 
     def _warn_if_unmigrated(self) -> None:
-        """Warn about missing tables, unless the database is listed only because Django's routers write to it."""
+        """Warn about missing tables, unless the database is only presumed to have an outbox."""
         warning = None
         if not self._has_table and not databases.is_presumed(self._alias):
             warning = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
@@ -209,11 +213,13 @@ class Relay:
         With Django's default CONN_MAX_AGE of 0 it is kept for CONNECTION_SECONDS, or the relay would reconnect at every poll.
         """
         connection, now = connections[self._alias], time.monotonic()
-        commits = connection.settings_dict["AUTOCOMMIT"]
-        if (commits and connection.settings_dict["CONN_MAX_AGE"] != 0) or now - self._connection_checked_at > CONNECTION_SECONDS:
+        has_autocommit = connection.settings_dict["AUTOCOMMIT"]
+        # Django's check also closes a connection whose autocommit differs from the setting, so it runs rarely in that case too.
+        can_check_often = has_autocommit and connection.settings_dict["CONN_MAX_AGE"] != 0
+        if can_check_often or now - self._connection_checked_at > CONNECTION_SECONDS:
             connection.close_if_unusable_or_obsolete()
             self._connection_checked_at = now
-        if not commits and not connection.get_autocommit():
+        if not has_autocommit and not connection.get_autocommit():
             connection.set_autocommit(True)
 
     def drain_once(self, task_wait_seconds: float = 5.0) -> int:
@@ -222,34 +228,34 @@ class Relay:
         Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call. Raises DeliveryFailed after a
         temporary error, a timeout or the loss of the lease; finished rows are marked nevertheless.
         """
-        is_busy = self._sender.is_busy
+        is_sending_tasks = self._sender.is_busy
         # An idle relay runs only this query, which is much cheaper without the ORM.
-        if not is_busy and not plain_sql.rows("SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1", using=self._alias):
+        if not is_sending_tasks and not plain_sql.rows(_ANY_UNSENT_ROW, using=self._alias):
             self._refused = []
             return 0
-        events, enqueued = self._read()
-        if not (events or enqueued or is_busy):
-            self._refused = refusals.summary(self._alias)
+        events, task_rows = self._read()
+        if not (events or task_rows or is_sending_tasks):
+            self._refused = refusals.summary(self._alias)  # All unsent rows are refused, or blocked by a refused one.
             return 0
-        crash_points.reach("outbox.before-send")
+        crash_points.reach("outbox.before-send")  # A test can have the process killed here.
         # `sending` tags the records and stores their offsets, by which a lost Kafka log or database is detected later.
         sending = position_table.Sending() if position_table.is_enabled() else None
-        if enqueued:
-            self._sender.start(enqueued)
+        if task_rows:
+            self._sender.start(task_rows)
         delivery = self._send(events, sending)
-        unsent = len(events) - len(delivery.acknowledged)
+        unsent_count = len(events) - len(delivery.acknowledged)
         self._refuse_failing(events, delivery)
-        self._sender.collect(delivery, task_wait_seconds if enqueued else 0)
+        self._sender.collect(delivery, task_wait_seconds if task_rows else 0)
         self._mark(delivery, sending)
         if delivery.errors:
-            raise DeliveryFailed(delivery.errors[0], unsent)
-        return len(events) + len(enqueued)
+            raise DeliveryFailed(delivery.errors[0], unsent_count)
+        return len(events) + len(task_rows)
 
     def _read(self) -> tuple[list[OutboxEvent], list[OutboxEvent]]:
         """Return the next events and the next tasks. While one kind is stuck, it must not crowd the other out of the batch."""
-        if self._sender.is_busy:
+        if self._sender.is_busy:  # The previous tasks are still being sent, so read only events.
             return refusals.sendable(BATCH_ROWS, self._alias, tasks=False), []
-        if self._failures:
+        if self._failures:  # Events are failing and may pile up, so tasks get a limit of their own.
             return refusals.sendable(BATCH_ROWS, self._alias, tasks=False), refusals.sendable(BATCH_ROWS, self._alias, tasks=True)
         rows = refusals.sendable(BATCH_ROWS, self._alias)
         return [row for row in rows if row.topic != tasks.QUEUE], [row for row in rows if row.topic == tasks.QUEUE]
@@ -270,14 +276,14 @@ class Relay:
 
     def _send(self, rows: Sequence[OutboxEvent], sending: position_table.Sending | None) -> Delivery:
         """Produce the rows, and wait until each is acknowledged, has failed, or is blocked by an older one that has failed."""
-        delivery = Delivery(None, [])
+        delivery = Delivery(None, [])  # An empty delivery, which carries the error if the real one cannot be created.
         try:
             if self._producer is None and rows:
                 self._producer = self._producer_factory()
             if sending is None:
                 delivery = Delivery(self._producer, rows)
             else:
-                # If the history of partition counts is missing, `choose` refuses each row that needs it, with that reason.
+                # The partitioner needs the topics' past partition counts. If they are missing, `choose` refuses each such row.
                 with suppress(HistoryMissing):
                     self._partitioner.refresh(self._producer, {row.topic for row in rows})
                 delivery = Delivery(self._producer, rows, sending.headers, self._partitioner.choose)
@@ -288,14 +294,14 @@ class Relay:
 
     def _wait_for(self, delivery: Delivery) -> None:
         """Drive the delivery to its end. Give up on a timeout, soon after a stop, or when the lease is lost."""
-        reported_at, stop_at = time.monotonic(), math.inf
-        tasks_due_at = reported_at + POLL_SECONDS
+        last_report_at, stop_at = time.monotonic(), math.inf
+        tasks_due_at = last_report_at + POLL_SECONDS
         while not delivery.is_done():
-            if time.monotonic() > min(reported_at + FLUSH_SECONDS, stop_at):
+            if time.monotonic() > min(last_report_at + FLUSH_SECONDS, stop_at):
                 delivery.errors.append("no acknowledgement within the time-out")
                 break
             if delivery.advance():
-                reported_at = time.monotonic()
+                last_report_at = time.monotonic()
             if self._stop.is_set():
                 # Records in flight get a moment to be acknowledged. The next relay sends the rest again.
                 stop_at = min(stop_at, time.monotonic() + STOP_FLUSH_SECONDS)
@@ -309,23 +315,23 @@ class Relay:
 
     def _send_tasks_meanwhile(self) -> None:
         """Mark finished tasks and start new ones while events are in flight, so that tasks do not wait for Kafka's timeout."""
-        finished = Delivery(None, [])  # An empty delivery, which only collects the outcomes of tasks.
-        self._sender.collect(finished, 0)
-        self._mark(finished, None)
-        if not self._sender.is_busy and (enqueued := refusals.sendable(BATCH_ROWS, self._alias, tasks=True)):
-            self._sender.start(enqueued)
+        outcomes = Delivery(None, [])  # An empty delivery, which only collects the outcomes of tasks.
+        self._sender.collect(outcomes, 0)
+        self._mark(outcomes, None)
+        if not self._sender.is_busy and (task_rows := refusals.sendable(BATCH_ROWS, self._alias, tasks=True)):
+            self._sender.start(task_rows)
 
     def _refuse_failing(self, events: Sequence[OutboxEvent], delivery: Delivery) -> None:
         """Treat rows as refused if their topic keeps failing while the cluster is up.
 
         Otherwise they would stay the oldest unsent rows and fill every batch (head-of-line blocking).
         """
-        now, failing = time.monotonic(), {row.topic for row in delivery.failed}
-        for topic in {row.topic for row in events} - failing:
+        now = time.monotonic()
+        for topic in {row.topic for row in events} - {row.topic for row in delivery.failed}:  # These topics work (again).
             self._failing_since.pop(topic, None)
-        stuck = [row for row in delivery.failed if now - self._failing_since.setdefault(row.topic, now) > FAILING_SECONDS]
-        if stuck and not self._stop.is_set() and (delivery.acknowledged or self._is_cluster_up()):
-            delivery.refused |= dict.fromkeys(stuck, refusals.NOT_ACKNOWLEDGED)
+        stuck_rows = [row for row in delivery.failed if now - self._failing_since.setdefault(row.topic, now) > FAILING_SECONDS]
+        if stuck_rows and not self._stop.is_set() and (delivery.acknowledged or self._is_cluster_up()):
+            delivery.refused |= dict.fromkeys(stuck_rows, refusals.NOT_ACKNOWLEDGED)
 
     def _is_cluster_up(self) -> bool:
         try:

@@ -1,10 +1,10 @@
 """The format of a Celery task in an outbox row. `enqueue` builds and validates it, and the relay reads and sends it.
 
-A row is an object in kombu's JSON, with the task's name in `task` and any `options` for `apply_async`. A task of one of this
-message board's services (`is_service`), whose Celery app servicekit builds, has `arguments` and any `keywords`. A task for
-another Django project's own Celery app has `app` and `module`, from which the relay imports the app and the task, and
-`serialized`, the arguments as `kombu.serialization.dumps` returns them for the task's serializer. Celery itself is imported only
-where it is needed, which saves memory in a service's web process.
+A row is an object in kombu's JSON, with the task's name in `task` and any `options` for `apply_async`. It has one of two forms:
+- For this message board's services (`is_service`), whose Celery app servicekit builds: `arguments` and any `keywords`.
+- For another Django project's own Celery app: `app` and `module`, from which the relay (the outbox's sender) imports the app and
+  the task, and `serialized`, the arguments as `kombu.serialization.dumps` returns them for the task's serializer.
+Celery itself is imported only where it is needed, which saves memory in a service's web process.
 """
 
 import uuid
@@ -34,7 +34,7 @@ class Message:
     name: str
     id: uuid.UUID
     value: bytes
-    is_for_service: bool
+    is_for_service: bool  # Whether `value`, the JSON, has the first of the two forms.
 
 
 def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_service: bool) -> Message:
@@ -46,30 +46,31 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
     options: dict[str, Any] = {}
     app = registered = None  # `registered` is the Task object, if this process knows it.
     name = task
-    if not (is_service and isinstance(task, str)):
+    if not (is_service and isinstance(task, str)):  # A service that only names its task needs no app, and so no Celery.
         from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
         # Load the app first, because a `shared_task` binds to whichever app is current when it is first used.
         app = celery_apps.of_project()
         if isinstance(task, dict) and hasattr(task, "subtask_type"):  # A Celery signature.
-            own = getattr(task, "_app", None)
-            app = own if own is not None and celery_apps.is_real(own) else app
+            signature_app = getattr(task, "_app", None)
+            if signature_app is not None and celery_apps.is_real(signature_app):  # Not Celery's own fallback app.
+                app = signature_app
             task, arguments, keywords, options = _unpack(task, arguments, keywords)
         name, app, registered = _resolve(task, app, is_service=is_service)
     if not name:
         raise ValueError("the name of a task is needed, found an empty text")
     task_id = _task_id(options.pop("task_id", None))
-    if (parent := tracing.traceparent()) is not None:
-        options["headers"] = {tracing.HEADER: parent, **(options.get("headers") or {})}
-    if registered is not None and registered.typing and hasattr(registered, "__header__"):
+    if (traceparent := tracing.traceparent()) is not None:
+        options["headers"] = {tracing.HEADER: traceparent, **(options.get("headers") or {})}
+    if registered is not None and registered.typing and hasattr(registered, "__header__"):  # `typing` turns on argument checks.
         registered.__header__(*arguments, **keywords)  # Raises the same TypeError as `delay()` for wrong arguments.
     try:
         if app is None:
             fields = {"arguments": arguments, **({"keywords": keywords} if keywords else {})}
         else:
             fields = _for_app(app, name, registered, (arguments, keywords), options)
-        stored = {"task": name, **fields, **({"options": _absolute(options)} if options else {})}
-        value = json.dumps(stored).encode()  # type: ignore[no-untyped-call]
+        row_object = {"task": name, **fields, **({"options": _with_absolute_times(options)} if options else {})}
+        value = json.dumps(row_object).encode()  # type: ignore[no-untyped-call]
     except (KombuError, KeyError, TypeError, RecursionError) as error:
         raise ValueError(f"the task {name} cannot be sent: {type(error).__name__}: {error}") from error
     return Message(name, task_id, value, is_for_service=app is None)
@@ -98,13 +99,13 @@ def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
         app = task.app if celery_apps.is_real(task.app) else app
     else:
         raise TypeError(f"enqueue() takes a Celery task, its signature or its name, found {task!r}")
-    # The app that `servicekit.tasks.jobs` builds is in no module's variable, so `path_of` returns None for it.
-    if is_service and (registered is None or app is None or celery_apps.path_of(app) is None):
+    # `path_of` returns an app's `module:variable`, or None for the app that `servicekit.tasks.jobs` builds, which has none.
+    if is_service and (registered is None or app is None or celery_apps.path_of(app) is None):  # It has no app to import.
         return name, None, registered
     if app is None:
         raise ImproperlyConfigured(celery_apps.NO_APP)
     if name not in app.tasks and (module := name.rpartition(".")[0]):
-        # Only Celery's workers discover tasks by themselves. A task of another code base has no module here.
+        # Import the task's module to register it, as only Celery's workers do by themselves. It may be in another code base.
         with suppress(ModuleNotFoundError):
             import_module(module)
     return name, app, app.tasks.get(name, registered)
@@ -118,38 +119,39 @@ def _for_app(app: Any, name: str, registered: Any, body: tuple[Any, Any], option
         raise ImproperlyConfigured(f"the relay could not import the Celery app of {name}: keep it in a variable of a module")
     with app.connection_for_write() as connection:
         connection.get_transport_cls()  # it connects to nothing, and raises KeyError for an unknown transport
-    own = {option: value for option in ("queue", "serializer") if (value := getattr(registered, option, None))}
-    route = app.amqp.router.route(own | options, name, *body, registered)
+    task_defaults = {option: value for option in ("queue", "serializer") if (value := getattr(registered, option, None))}
+    route = app.amqp.router.route(task_defaults | options, name, *body, registered)
     serialized = serialization.dumps(body, route.get("serializer") or app.conf.task_serializer)  # type: ignore[no-untyped-call]
-    _deserialize(serialized, app, registered)
-    return {"app": path, "module": registered and registered.__module__, "serialized": serialized}
+    _deserialize(serialized, app, registered)  # Fail now if the relay could not load the arguments.
+    return {"app": path, "module": None if registered is None else registered.__module__, "serialized": serialized}
 
 
 def _deserialize(serialized: Sequence[Any], app: Any, registered: Any) -> Any:
     """Load the arguments, accepting only the project's serializers, so that a forged row cannot make the relay load a pickle."""
-    own = [app.conf.task_serializer, *app.conf.accept_content, *([registered.serializer] if registered is not None else [])]
+    task_serializers = [registered.serializer] if registered is not None else []
+    serializers = [app.conf.task_serializer, *app.conf.accept_content, *task_serializers]
     content_type, encoding, data = serialized
-    accepted = {serialization.registry.name_to_type.get(name, name) for name in own}
-    return serialization.loads(data, content_type, encoding, accept=accepted)  # type: ignore[no-untyped-call]
+    content_types = {serialization.registry.name_to_type.get(name, name) for name in serializers}
+    return serialization.loads(data, content_type, encoding, accept=content_types)  # type: ignore[no-untyped-call]
 
 
-def _task_id(given: object) -> uuid.UUID:
-    if given is None:
+def _task_id(option: object) -> uuid.UUID:
+    if option is None:
         return uuid.uuid4()
     with suppress(ValueError):
-        if str(found := uuid.UUID(str(given))) == str(given):
-            return found
-    raise ValueError(f"the option task_id must be a UUID with hyphens, found {given!r}")
+        if str(task_id := uuid.UUID(str(option))) == str(option):
+            return task_id
+    raise ValueError(f"the option task_id must be a UUID with hyphens, found {option!r}")
 
 
-def _absolute(options: dict[str, Any]) -> dict[str, Any]:
+def _with_absolute_times(options: dict[str, Any]) -> dict[str, Any]:
     """Turn `countdown` and `expires` into absolute times, so that they count from `enqueue` and not from the sending."""
-    found, now = dict(options), datetime.now(UTC)
-    if countdown := found.pop("countdown", None):
-        found["eta"] = now + timedelta(seconds=countdown)
-    if isinstance(found.get("expires"), int | float):
-        found["expires"] = now + timedelta(seconds=found["expires"])
-    return found
+    result, now = dict(options), datetime.now(UTC)
+    if countdown := result.pop("countdown", None):
+        result["eta"] = now + timedelta(seconds=countdown)
+    if isinstance(result.get("expires"), int | float):
+        result["expires"] = now + timedelta(seconds=result["expires"])
+    return result
 
 
 def send(value: bytes, task_id: str, *, is_service: bool) -> None:
@@ -159,8 +161,8 @@ def send(value: bytes, task_id: str, *, is_service: bool) -> None:
         if is_service and "app" not in message:
             from servicekit.tasks import jobs  # noqa: PLC0415 - it makes its app the default one
 
-            more = {name: message[name] for name in ("keywords", "options") if name in message}
-            jobs.send(message["task"], message["arguments"], task_id, **more)
+            optional_fields = {name: message[name] for name in ("keywords", "options") if name in message}
+            jobs.send(message["task"], message["arguments"], task_id, **optional_fields)
         else:
             _send_to_app(message, task_id)
     except Exception as error:
@@ -170,6 +172,7 @@ def send(value: bytes, task_id: str, *, is_service: bool) -> None:
 
 
 def _send_to_app(message: dict[str, Any], task_id: str) -> None:
+    """Send a task through the Celery app that the row names, or else through the project's app."""
     from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
     app, name = celery_apps.at(message.get("app")), message["task"]

@@ -8,8 +8,7 @@ from servicekit.outbox.tasks import renew_lost
 from servicekit.tasks import jobs
 from servicekit.telemetry.tasks import observe_tasks
 
-# With several threads, a short task need not wait for a long one.
-THREADS = 4
+THREADS = 4  # With several threads, a short task need not wait for a long one.
 
 
 class TaskRunner:
@@ -21,7 +20,7 @@ class TaskRunner:
     name = "tasks"
 
     def __init__(self) -> None:
-        self._warning: str | None = jobs.NO_BROKER
+        self._warning: str | None = jobs.NO_BROKER  # The warning until Celery is ready.
         self._has_failed = False
 
     def problem(self) -> str | None:
@@ -43,7 +42,8 @@ class TaskRunner:
 
     def _work(self, stop: threading.Event) -> None:
         def ready(_: object) -> None:
-            self._warning = None if jobs.uses_share_groups(app) else jobs.NO_SHARE_GROUPS  # Kafka's queues (KIP-932).
+            # Warn if the cluster lacks share groups (Kafka's queues, KIP-932), because tasks then use a fallback transport.
+            self._warning = None if jobs.uses_share_groups(app) else jobs.NO_SHARE_GROUPS
 
         try:
             if (app := jobs.wait_for_cluster(stop)) is not None:
@@ -52,7 +52,7 @@ class TaskRunner:
                 # ALONE turns off gossip, mingle and heartbeats, which Celery's workers exchange with each other.
                 app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **jobs.ALONE).start()
         finally:
-            self._has_failed = not stop.is_set()
+            self._has_failed = not stop.is_set()  # Celery has ended although nobody asked it to.
             stop.set()
 
 

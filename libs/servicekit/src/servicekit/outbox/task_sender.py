@@ -31,8 +31,7 @@ class _Batch:
         # New tasks first, then those whose retry has been due for the longest time.
         self.waiting = sorted(rows, key=lambda row: (row.retry_at is not None, row.retry_at, row.id))
         self.outcomes: deque[Delivery] = deque()
-        # The row that is being sent, and since when.
-        self.current: tuple[OutboxEvent, float] | None = None
+        self.current: tuple[OutboxEvent, float] | None = None  # The row that is being sent, and since when.
         self.is_cancelled = False
         self.done = threading.Event()
 
@@ -41,7 +40,8 @@ class _Batch:
         for row in self.waiting:
             if self.is_cancelled or (has_failed and time.monotonic() - began > FAILING_BATCH_SECONDS):
                 break
-            outcome, self.current = Delivery(None, []), (row, time.monotonic())
+            outcome = Delivery(None, [])  # An empty one, which `tasks.send` fills.
+            self.current = row, time.monotonic()
             tasks.send([row], outcome)
             self.current = None
             self.outcomes.append(outcome)
@@ -78,10 +78,11 @@ class TaskSender:
             outcome = batch.outcomes.popleft()
             delivery.acknowledged += outcome.acknowledged
             delivery.refused |= outcome.refused
-        if (current := batch.current) is not None and time.monotonic() - current[1] > STALLED_SECONDS:
+        row, started_at = batch.current or (None, 0.0)
+        if row is not None and time.monotonic() - started_at > STALLED_SECONDS:
             log.warning("Celery's broker or result backend has not answered for %g s; tasks wait in the outbox", STALLED_SECONDS)
-            delivery.refused[current[0]] = TASK_NOT_SENT
-            batch.current = None
+            delivery.refused[row] = TASK_NOT_SENT
+            batch.current = None  # Report the stalled row only once.
 
     def cancel(self) -> None:
         """Skip the rows of the batch that have not begun. They stay unsent in the outbox."""

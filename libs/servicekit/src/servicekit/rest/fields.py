@@ -20,8 +20,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 
 # A round number below 2**63, so that a short regular expression can express it. Ids reach it in 2092.
 ID_MAX = 9 * 10**18 - 1
-# A larger number may have been rounded by its sender, and would then name something else.
-ID_NUMBER_MAX = 2**53
+ID_NUMBER_MAX = 2**53  # A larger number may have been rounded by its sender, and would then name something else.
 ID = "([1-9][0-9]{0,17}|[1-8][0-9]{18})"  # The decimal numbers from 1 to ID_MAX.
 IDS = f"{ID}(,{ID}){{0,{PAGE_SIZE_MAX - 1}}}"
 _ID, _IDS = re.compile(ID), re.compile(IDS)

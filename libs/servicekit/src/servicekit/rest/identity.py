@@ -28,8 +28,7 @@ ALGORITHM = "EdDSA"
 ISSUER = "board"
 KEYWORD = "Bearer"
 KEY_VARIABLE = "TOKEN_PUBLIC_KEY_FILE"
-# How far the clocks of two machines may be apart.
-CLOCK_SKEW = timedelta(seconds=30)
+CLOCK_SKEW = timedelta(seconds=30)  # How far the clocks of two machines may be apart.
 # The size of the cache of verified tokens. A page sends its token several times, and verifying costs more than most queries.
 VERIFIED_MAX = 512
 
@@ -47,8 +46,7 @@ class Caller:
     generation: int = 0
     # When the token was signed, as Unix time. `sign` ignores it.
     issued_at: int = dataclass_field(default=0, compare=False)
-    # Read by DRF's permission classes.
-    is_authenticated: ClassVar[bool] = True
+    is_authenticated: ClassVar[bool] = True  # Read by DRF's permission classes.
 
 
 def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) -> str:

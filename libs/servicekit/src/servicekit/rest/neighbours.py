@@ -12,8 +12,7 @@ from servicekit.rest.problems import Unavailable
 from servicekit.rest.retrying import with_reconnect
 from servicekit.telemetry import tracing
 
-# The time-out of a connection attempt, or of one read.
-TIMEOUT_SECONDS = 2.0
+TIMEOUT_SECONDS = 2.0  # The time-out of a connection attempt, or of one read.
 OK, NOT_FOUND = 200, 404
 
 

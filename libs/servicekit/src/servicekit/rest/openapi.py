@@ -28,7 +28,6 @@ PROBLEM: dict[str, Any] = {
 
 
 def add_title(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
-    """Name the document after the service."""
     result["info"]["title"] = f"board: {settings.SERVICE}"
     return result
 

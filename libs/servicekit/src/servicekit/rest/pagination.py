@@ -1,4 +1,7 @@
-"""Cursor (keyset) pagination. A cursor names the last item of the previous page, so new items do not shift the pages."""
+"""Cursor (keyset) pagination. A cursor names the last item of the previous page, so new items do not shift the pages.
+
+An item's position is its sort key as text, such as its id. A cursor is simply the position of that last item.
+"""
 
 import re
 from collections.abc import Callable, Sequence
@@ -59,7 +62,7 @@ def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
     return {"items": items, "next_cursor": next_cursor}
 
 
-# For views that read their query by hand instead of with a `PageQuery`.
+# An older interface, for views that read their query by hand. New views use `PageQuery` and `CursorField`.
 
 
 def page_size(query: QueryDict) -> int:

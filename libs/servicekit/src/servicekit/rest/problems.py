@@ -22,8 +22,7 @@ CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
 OVERLOADED = "the server is overloaded and has not handled the request, please try again"
 IDEMPOTENCY_HEADER = "Idempotency-Key"
-# The length limit of a message, which may quote the request.
-TEXT_MAX = 500
+TEXT_MAX = 500  # The length limit of a message, which may quote the request.
 
 
 class Unavailable(Exception):

@@ -1,8 +1,8 @@
 """The list of revoked tokens, which the web service writes to Valkey and every service caches in memory (ADR 0051).
 
 A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
-generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the last
-one read stays in force. If Valkey is restored to an older state, tokens that the process knew as revoked stay so.
+generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the cached
+list stays in force. If Valkey is restored to an older state, a process still rejects the tokens that it knew to be revoked.
 """
 
 import json
@@ -43,7 +43,7 @@ def announce(generations: Mapping[int, int]) -> None:
     """Store and publish the lowest valid generation of each user id, even if Valkey is full. Raises RedisError in an outage."""
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
-    # Valkey appends every write to its file, also one that changes nothing.
+    # Skip an unchanged list, because Valkey would append even that write to its append-only file.
     if valkey.get(KEY) != value:
         valkey.eval(_ANNOUNCE, 1, KEY, value)
 
@@ -81,11 +81,13 @@ class Revocations:
             self._is_failing, self.is_in_doubt = False, value is None
 
     def _replace(self, generations: dict[int, int]) -> None:
+        """Put a new list in force, and remember in `_dropped` the revocations that it lowers or omits."""
         now = time.time()
-        dropped = {user_id: entry for user_id, entry in self._dropped.items() if now - entry[1] < REMEMBERED_SECONDS}
+        dropped = {user: (lowest, since) for user, (lowest, since) in self._dropped.items() if now - since < REMEMBERED_SECONDS}
         for user_id, lowest in self._generations.items():
             if generations.get(user_id, 0) < lowest:
-                dropped[user_id] = max(lowest, dropped.get(user_id, (0, 0.0))[0]), now
+                former_lowest, _ = dropped.get(user_id, (0, 0.0))
+                dropped[user_id] = max(lowest, former_lowest), now
         self._dropped, self._generations = dropped, generations
 
     def follow(self) -> None:
@@ -94,8 +96,7 @@ class Revocations:
         threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
 
     def _keep_reading(self) -> None:
-        while True:
-            # `refresh` logs the outage.
+        while True:  # After an error, subscribe again. The error is not logged here, because `refresh` logs the outage.
             with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
                 changes.subscribe(KEY)
                 while True:

@@ -23,8 +23,7 @@ log = logging.getLogger("servicekit.processes")
 WEB_THREADS = 8
 WEB_CONNECTIONS_MAX = 500
 WEB_BACKLOG = 512
-# How often an idle server wakes up to close connections that have timed out.
-WEB_IDLE_SECONDS = 10
+WEB_IDLE_SECONDS = 10  # How often an idle server wakes up to close connections that have timed out.
 # Waitress's body size limit is this multiple of Django's, so that Django rejects most oversized bodies, in our error format.
 WEB_BODY_BOUNDS = 16
 # A request that has waited this long for a thread gets 503, so that an overloaded server serves clients that have not given up.

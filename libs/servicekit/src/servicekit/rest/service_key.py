@@ -46,8 +46,8 @@ class _Stored:
         return self._key
 
     def matches(self, sent: bytes) -> bool:
-        is_cached = time.monotonic() < self._cached_until and secrets.compare_digest(sent, self._key.encode())
-        return is_cached or secrets.compare_digest(sent, self.read().encode())
+        matches_cache = time.monotonic() < self._cached_until and secrets.compare_digest(sent, self._key.encode())
+        return matches_cache or secrets.compare_digest(sent, self.read().encode())  # Reread: the key may have been rotated.
 
 
 _stored = cache(_Stored)  # one instance for each Valkey URL
@@ -60,10 +60,10 @@ def headers() -> dict[str, str]:
 
 def headers_for(authorization: str) -> dict[str, str]:
     """Return the headers for "service" (the key), "service <a user's Authorization value>" (both), or a user's value alone."""
-    first_word, _, of_user = authorization.partition(" ")
+    first_word, _, user_authorization = authorization.partition(" ")
     if first_word != AS_SERVICE:
         return {"Authorization": authorization}
-    return headers() | ({"Authorization": of_user} if of_user else {})
+    return headers() | ({"Authorization": user_authorization} if user_authorization else {})
 
 
 def is_valid(sent: str) -> bool:

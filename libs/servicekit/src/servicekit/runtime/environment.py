@@ -29,8 +29,8 @@ def without_password(value: str) -> str:
 
     A password may contain any character, so everything before an @ may belong to it. The query may contain a password too.
     """
-    found = _SCHEME.match(value)
-    scheme = found.group() if found else ""
+    match = _SCHEME.match(value)
+    scheme = match.group() if match else ""
     rest = value[len(scheme) :]
     if "@" in rest:
         rest = "…@" + rest.rpartition("@")[2]
@@ -40,7 +40,7 @@ def without_password(value: str) -> str:
 
 
 def refuse(name: str, value: str, allowed: str) -> NoReturn:
-    """Report an invalid variable, and end the process."""
+    """Report an invalid variable, and end the process. `allowed` describes the valid values."""
     print(f"{name}={without_password(value)!r} is not allowed: {allowed}", file=sys.stderr)  # noqa: T201 - there is no logging yet
     sys.exit(2)
 
@@ -64,16 +64,16 @@ def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
         parts = urlsplit(value)
         if parts.port == 0:
             allowed += f", with a port from 1 to {PORT_MAX}"
-        complete = parts.scheme in schemes and (parts.hostname or parts.scheme == "sqlite") and parts.port != 0
+        is_complete = parts.scheme in schemes and (parts.hostname or parts.scheme == "sqlite") and parts.port != 0
     except ValueError:
-        complete = False
-    if "@" in value and not value.startswith("sqlite:"):
-        if set(schemes) & HTTP:
+        is_complete = False
+    if "@" in value and not value.startswith("sqlite:"):  # the URL has a login; in SQLite's, an @ is part of the path
+        if not HTTP.isdisjoint(schemes):
             refuse(name, value, f"{allowed}, without user and password")
         # An unescaped / ? or # in a password ends the address too early, and the rest would be taken for a port or a path.
-        if not complete or "@" in parts.path + parts.query + parts.fragment:
+        if not is_complete or "@" in parts.path + parts.query + parts.fragment:
             refuse(name, value, f"{allowed}; in a password, / ? # [ ] and @ are written %2F %3F %23 %5B %5D and %40")
-    if not complete:
+    if not is_complete:
         refuse(name, value, allowed)
     return value
 
@@ -88,7 +88,7 @@ def choice(name: str, choices: tuple[str, ...], default: str) -> str:
 
 def whole_number(name: str, default: int, *, smallest: int, largest: int) -> int:
     value = text(name, str(default))
-    if not (value.isascii() and value.isdigit()) or not smallest <= int(value[:20]) <= largest:
+    if not (value.isascii() and value.isdigit()) or not smallest <= int(value[:20]) <= largest:  # int() refuses very long texts
         refuse(name, value, f"a whole number from {smallest} to {largest}")
     return int(value)
 
@@ -103,7 +103,7 @@ def zone(name: str, default: str) -> str:
 
 
 def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
-    """Return comma-separated host:port pairs. `file` is a variable with the path of Kafka client properties, a fallback."""
+    """Return comma-separated host:port pairs. If `name` is unset, use the Kafka properties file named by the variable `file`."""
     if not os.environ.get(name) and (path := os.environ.get(file, "").strip()):
         from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415 - it imports Kafka's protocol
 
@@ -127,11 +127,11 @@ def valkey_url(name: str, default: str, password_file: str) -> str:
     else:
         url(name, ("redis", "rediss"), default)
     parts = urlsplit(value)
-    for option, given in _query(name, value).items():
+    for option, argument in _query(name, value).items():
         if option.startswith("ssl_") and not parts.scheme.startswith("rediss"):
             refuse(name, value, f"{option} needs a URL that begins with rediss://")
-        if option in ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile") and not os.access(given, os.R_OK):
-            refuse(name, value, f"{option} must name a file that can be read, and {given} is none")
+        if option in ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile") and not os.access(argument, os.R_OK):
+            refuse(name, value, f"{option} must name a file that can be read, and {argument} is none")
     if parts.query:
         _check_valkey_options(name, value)
     if parts.password or not (path := os.environ.get(password_file)):
@@ -171,7 +171,7 @@ def _query(name: str, value: str) -> dict[str, str]:
     pairs = [pair.partition("=") for pair in urlsplit(value).query.split("&") if pair]
     if not all(equals for _, equals, _ in pairs):
         refuse(name, value, "a query of the form ?name=value&name=value")
-    return {unquote(option): unquote(given) for option, _, given in pairs}
+    return {unquote(option): unquote(argument) for option, _, argument in pairs}
 
 
 def database(name: str = "DATABASE_URL") -> dict[str, Any]:
@@ -206,7 +206,7 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
 def _postgresql(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
     query = _libpq_parameters(name, value)
     database_name = query.pop("dbname", unquote(parts.path.lstrip("/")))
-    timeouts = " ".join(f"-c {name}={value}" for name, value in POSTGRES_TIMEOUTS.items())
+    timeouts = " ".join(f"-c {setting}={duration}" for setting, duration in POSTGRES_TIMEOUTS.items())
     if not database_name:
         refuse(name, value, "the name of a database at the end: postgresql://user:password@host:port/name")
     return {
@@ -221,7 +221,7 @@ def _postgresql(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
         "OPTIONS": {
             "connect_timeout": POSTGRES_CONNECT_TIMEOUT_SECONDS,
             "options": f"{timeouts} {query.pop('options', '')}".strip(),
-            "keepalives_idle": POSTGRES_SILENCE_SECONDS // 2,
+            "keepalives_idle": POSTGRES_SILENCE_SECONDS // 2,  # half of the time passes idle, and a quarter after each probe
             "keepalives_interval": POSTGRES_SILENCE_SECONDS // 4,
             "keepalives_count": 2,
             "tcp_user_timeout": POSTGRES_SILENCE_SECONDS * 1000,
@@ -231,6 +231,7 @@ def _postgresql(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
 
 
 def _libpq_parameters(name: str, value: str) -> dict[str, str]:
+    """Return the parameters in the URL's query, after checking that libpq knows them."""
     query = _query(name, value)
     if not query:
         return query
@@ -239,9 +240,9 @@ def _libpq_parameters(name: str, value: str) -> dict[str, str]:
     if query.get("ssl") == "true":  # JDBC's spelling, which libpq takes in a URL
         del query["ssl"]
         query.setdefault("sslmode", "require")
-    known = {option.keyword.decode() for option in Conninfo.get_defaults()}
-    if unknown := sorted(query.keys() - known):
-        refuse(name, value, f"parameters of libpq, such as sslmode; {unknown[0]} is none")
+    known_names = {option.keyword.decode() for option in Conninfo.get_defaults()}
+    if unknown_names := sorted(query.keys() - known_names):
+        refuse(name, value, f"parameters of libpq, such as sslmode; {unknown_names[0]} is none")
     if query.get("sslmode", "prefer") not in SSL_MODES:
         refuse(name, value, f"an sslmode that is one of {', '.join(SSL_MODES)}")
     return query

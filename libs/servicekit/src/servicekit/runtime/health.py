@@ -20,8 +20,7 @@ from servicekit.runtime.valkey import client_for
 
 log = logging.getLogger("servicekit.health")
 CHECK_TIMEOUT_SECONDS = 1.0
-# Problems by component; empty when healthy.
-Problems = dict[str, str]
+Problems = dict[str, str]  # Problems by component; empty when healthy.
 
 
 def livez(request: HttpRequest) -> JsonResponse:
@@ -39,7 +38,6 @@ def has_database() -> bool:
 
 
 def check_database() -> Problems:
-    """Return the database's problem, if the service has a database and it does not respond."""
     if not has_database():
         return {}
     try:
@@ -51,7 +49,6 @@ def check_database() -> Problems:
 
 
 def check_valkey() -> Problems:
-    """Return Valkey's problem, if it does not respond."""
     client = client_for(settings.VALKEY_URL, CHECK_TIMEOUT_SECONDS)
     try:
         client.ping()

@@ -23,8 +23,7 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
         "group.id": READER_GROUP,
         "client.id": name,
         "enable.auto.commit": False,
-        # Otherwise records deleted during the read would be skipped silently.
-        "auto.offset.reset": "error",
+        "auto.offset.reset": "error",  # Otherwise records deleted during the read would be skipped silently.
         "enable.partition.eof": tells_end,
         # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
         "queued.max.messages.kbytes": READ_AHEAD_KB,

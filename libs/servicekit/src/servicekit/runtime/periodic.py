@@ -8,8 +8,7 @@ from django.db import Error, connections
 
 # A component that pauses at least this long closes its database connections first, so that they do not sit idle.
 LONG_PAUSE_SECONDS = 60.0
-# How often a component that stands by checks whether it has to take over.
-STANDBY_SECONDS = 3.0
+STANDBY_SECONDS = 3.0  # How often a component that stands by checks whether it has to take over.
 
 
 class Periodic(ABC):

@@ -122,8 +122,7 @@ class Worker:
             log.exception("%s failed; the worker ends", component.name)
             self._failed = True
         finally:
-            # Django's connections belong to this thread.
-            connections.close_all()
+            connections.close_all()  # Django's connections belong to this thread.
             self._stop.set()
 
     def problems(self) -> Problems:

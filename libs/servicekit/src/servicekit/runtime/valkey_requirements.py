@@ -12,10 +12,10 @@ from redis import Redis, RedisError, ResponseError
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
-# Flags of scripts, such as allow-oom, exist since Redis 7.0. Every Valkey calls itself Redis 7.2.
+# Flags of scripts, such as allow-oom, exist since Redis 7.0. Every Valkey passes, because it reports the version 7.2.
 REDIS_MAJOR_MIN = 7
-# One command of each kind that the services use. The arguments only have to be well-formed.
-_KEY = "servicekit:service-key"
+_KEY = "servicekit:service-key"  # Any key that the services use would do.
+# One command of each kind that the services use, to check the ACLs. They never run, so the arguments only have to be well-formed.
 _NEEDED = (
     *("INFO", "MULTI", "TIME", "SCAN 0", "EVALSHA 0 0", "SCRIPT LOAD 0"),
     *(f"{command} {_KEY}" for command in ("GET", "UNLINK", "WATCH", "HGETALL", "SUBSCRIBE")),
@@ -44,7 +44,8 @@ def _wrong_settings(info: Mapping[str, Any]) -> list[str]:
         )
     if info.get("cluster_enabled"):
         faults.append("Valkey runs in cluster mode, which refuses the board's scripts; use a server with cluster-enabled no")
-    major = str(version := info.get("redis_version", "")).partition(".")[0]
+    version = info.get("redis_version", "")
+    major = str(version).partition(".")[0]
     if major.isdecimal() and int(major) < REDIS_MAJOR_MIN:
         faults.append(f"the server is Redis {version}; use Valkey, or Redis {REDIS_MAJOR_MIN} or newer")
     return faults
@@ -59,7 +60,7 @@ def wrong_settings(url: str) -> list[str]:
 
 
 def examine(client: Redis) -> tuple[list[str], list[str]]:
-    """Return all faults and warnings, each with its fix. Raises RedisError if the server cannot be reached."""
+    """Return all faults and warnings, each with its fix. Faults must be fixed. Raises RedisError in an outage."""
     try:
         info: Any = client.info()
     except ResponseError as error:
@@ -74,8 +75,8 @@ def examine(client: Redis) -> tuple[list[str], list[str]]:
     except ResponseError as error:
         return [*faults, f"Valkey refuses Lua scripts; allow EVAL ({error})"], []
     names = [name.decode() for name in refused]
-    if needed := [name for name in names if not name.startswith("BG")]:
-        faults.append(f"Valkey refuses {', '.join(needed)}; give the user the ACL rules ~* &* +@all -@dangerous +info")
+    if required_names := [name for name in names if not name.startswith("BG")]:
+        faults.append(f"Valkey refuses {', '.join(required_names)}; give the user the ACL rules ~* &* +@all -@dangerous +info")
     return faults, _warnings(info, [name for name in names if name.startswith("BG")])
 
 

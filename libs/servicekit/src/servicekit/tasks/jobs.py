@@ -2,7 +2,7 @@
 
 A service defines its tasks in `tasks.py`, and the schedule of the periodic ones (jobs) in the setting JOBS. A task is
 acknowledged after it has run, so it must be idempotent. If the cluster has no share groups, a service with periodic jobs uses a
-topic with a classic consumer group (`job_transport.py`), and any other an in-memory queue in its worker.
+topic with a classic consumer group (`job_transport.py`). A service without periodic jobs then queues its tasks in memory.
 """
 
 import logging
@@ -36,10 +36,9 @@ from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
 
 log = logging.getLogger("servicekit.jobs")
-# How long a shutdown may take. A client may wait longer for a dead broker, and an interrupted task is delivered again.
+# After this time a shutdown is forced, because a client may hang on a dead broker. An interrupted task is delivered again.
 STOP_TIMEOUT_SECONDS = 3.0
-# The pause between two attempts to reach the cluster.
-RETRY_SECONDS = 1.0
+RETRY_SECONDS = 1.0  # The pause between two attempts to reach the cluster.
 NOT_SENT = (OperationalError, TransportError, KafkaException)
 NO_BROKER = "it has not reached a broker yet"
 NO_SHARE_GROUPS = (
@@ -55,8 +54,8 @@ SESSION_TIMEOUT_MS = 6000
 # Without share groups: how long the producer keeps a job while no broker takes it.
 DELIVERY_TIMEOUT_MS = 60_000
 VALKEY_TIMEOUT_SECONDS = 2.0
-# Takes or renews the lease that lets one replica schedule a job. allow-oom is for a full Valkey, which needs its pruning jobs.
-# Another holder's lease is taken over if its TTL exceeds the full duration, which means that the clock was set back.
+# Takes or renews the lease that lets one replica schedule a job. With allow-oom, jobs that free memory run in a full Valkey.
+# ARGV has the holder and the duration. Another holder's lease is taken over if its TTL is longer: the clock was then set back.
 _HOLD_LEASE = """#!lua flags=allow-oom
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= ARGV[1] and redis.call('TTL', KEYS[1]) <= tonumber(ARGV[2]) then return 0 end
@@ -68,7 +67,7 @@ _app_lock = threading.Lock()
 
 def make_app() -> Celery:
     """Create the service's Celery application. Call `fit_to_cluster` before it connects."""
-    # Django's system checks would load the whole web side.
+    # Skip Django's system checks, which would import all URLs and views.
     os.environ["CELERY_SKIP_CHECKS"] = "true"
     app = Celery(settings.SERVICE, include=[f"{settings.SERVICE}.tasks"])
     app.conf.update(
@@ -105,7 +104,8 @@ def uses_share_groups(app: Celery) -> bool:
 
 
 def _classic_settings() -> dict[str, Any]:
-    # The producer repeats a batch after a timeout, which must not repeat its tasks.
+    """Return Celery's settings for a cluster without share groups: kombu's Kafka transport, with a classic consumer group."""
+    # The producer is idempotent, so that a batch that it resends after a timeout does not duplicate tasks.
     producer = {**kafka_options(), "message.timeout.ms": DELIVERY_TIMEOUT_MS, "enable.idempotence": True, "acks": "all"}
     consumer = {
         **kafka_options(),
@@ -121,9 +121,9 @@ def _classic_settings() -> dict[str, Any]:
         "broker_transport": "servicekit.tasks.job_transport:Transport",
         "broker_transport_options": {
             "wait_time_seconds": WAIT_SECONDS,
-            # The wait is in the client; kombu would sleep in addition.
+            # The Kafka client already blocks for WAIT_SECONDS, so kombu need not sleep between polls.
             "polling_interval": 0,
-            # A topic that does not exist yet gets the broker's default.
+            # If kombu creates the topic, -1 gives it the broker's default.
             "replication_factor": -1,
             "kafka_common_config": {
                 "bootstrap.servers": settings.KAFKA_BOOTSTRAP_SERVERS,
@@ -194,7 +194,7 @@ def _keep_logging(**_: Any) -> None:
 
 
 def _end_now(**_: Any) -> None:
-    """Interrupt the worker's loop or job at once. Celery would wait for the job, and then twice for another message."""
+    """Interrupt the worker at shutdown, and exit by force if it hangs. Celery would finish its job and then poll twice more."""
     timer = threading.Timer(STOP_TIMEOUT_SECONDS, os._exit, [0])
     timer.daemon = True
     timer.start()
@@ -209,7 +209,7 @@ class _Scheduler(Scheduler):  # type: ignore[misc]
         self._holder = uuid.uuid4().hex
 
     def tick(self, *arguments: Any, **options: Any) -> Any:
-        # After the clock was set back, Celery would send nothing until it has caught up with the last run.
+        # If the clock was set back, a last run lies in the future, and Celery would send nothing until then. Reset it to now.
         for entry in self.schedule.values():
             if entry.last_run_at > (now := entry.default_now()):
                 entry.last_run_at = now
@@ -217,7 +217,7 @@ class _Scheduler(Scheduler):  # type: ignore[misc]
         return super().tick(*arguments, **options)
 
     def apply_entry(self, entry: Any, producer: Any = None) -> None:
-        # Celery may add an entry of its own, which has no interval.
+        # An entry that Celery has added itself has no interval in JOBS, so it is sent without a lease.
         if entry.name not in settings.JOBS or _hold_lease(entry.name, self._holder, settings.JOBS[entry.name]):
             super().apply_entry(entry, producer)
 
@@ -240,7 +240,7 @@ class JobWorker:
         self._app = make_app()
         self._is_ready = False
         self._beat: threading.Thread | None = None
-        self._access: Component | None = None
+        self._access: Component | None = None  # The check of Kafka's login and ACLs, if BOARD_KAFKA_CONFIG is set.
 
     def run(self, host: str, port: int) -> int:
         """Run until SIGTERM or SIGINT, and return the exit status. Raises CannotListen if the address is not available."""
@@ -251,16 +251,16 @@ class JobWorker:
             health = HealthServer(host, port, self.problems)
         health.start()
         # At first only the login is checked, because the required ACLs depend on the cluster's features.
-        end_check = self._check_access(access_to([]))
-        self._app = wait_for_cluster(threading.Event())
-        end_check.set()
+        stop_login_check = self._check_access(access_to([]))
+        self._app = wait_for_cluster(threading.Event())  # The event is never set: only a signal ends this wait early.
+        stop_login_check.set()
         group, topics = (queues.group(), queues.topics()) if uses_share_groups(self._app) else (queue(), [queue()])
-        self._check_access(access_to([(group, topics)], topics))
+        self._check_access(access_to([(group, topics)], written=topics))  # Now also check the ACLs to read and write the queue.
         signals.setup_logging.connect(_keep_logging)
         signals.worker_ready.connect(self._ready)
         signals.worker_shutting_down.connect(_end_now)
         self.start_beat()
-        # One job at a time in this very process: nothing is forked, so no Kafka client is either.
+        # The pool "solo" runs one job at a time in this process, because Kafka's clients do not survive a fork.
         worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
         worker.start()
         health.stop()
@@ -268,10 +268,10 @@ class JobWorker:
 
     def _check_access(self, access: Component | None) -> threading.Event:
         """Check the Kafka login and ACLs in a thread, until the returned event is set."""
-        self._access, end = access, threading.Event()
+        self._access, stop = access, threading.Event()
         if access is not None:
-            threading.Thread(target=access.run, args=(end,), daemon=True).start()
-        return end
+            threading.Thread(target=access.run, args=(stop,), daemon=True).start()
+        return stop
 
     def start_beat(self) -> None:
         """Start beat in a thread. The process that `celery worker --beat` starts could outlive a killed worker."""

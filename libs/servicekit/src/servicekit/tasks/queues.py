@@ -1,4 +1,7 @@
-"""The names of a service's Celery queue and its Kafka topics, and the broker URL and options for reaching it."""
+"""The names of a service's Celery queue and its Kafka topics, and the broker URL and options for reaching it.
+
+The transport `tinykraft_celery` keeps a queue in several topics, which workers read in a share group (Kafka's queues, KIP-932).
+"""
 
 from typing import Any
 
@@ -17,10 +20,9 @@ from servicekit.runtime.kafka_access import to_consume, to_produce
 from servicekit.runtime.kafka_config import client_file
 from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
 
-# The first part of the names of the transport's topics and share groups.
-NAMESPACE = "board"
+NAMESPACE = "board"  # The first part of the names of the transport's topics and share groups.
 ASK_SECONDS = 3.0  # the timeout for asking the brokers whether they offer share groups
-# Long enough to outlast a broker that hangs. The transport's own retries store a task once; a second send may store it twice.
+# The send timeout outlasts a hanging broker: the transport's retries within it are idempotent, but a new send could duplicate.
 SEND_SECONDS = 20
 
 
@@ -44,8 +46,8 @@ def url() -> str:
 
 def options() -> dict[str, Any]:
     """Celery's `broker_transport_options`. Raises ImproperlyConfigured if BOARD_KAFKA_CONFIG is invalid."""
-    idle_wait = max(fetch_wait_ms() / 1000, Options.idle_wait)
-    # Priorities and stored bindings need more topics than the three that the service's ACLs name.
+    idle_wait = max(fetch_wait_ms() / 1000, Options.idle_wait)  # how long an idle worker's fetch waits, in seconds
+    # Priorities and stored bindings are off, because they need more topics than the three that the service's ACLs allow.
     only_three_topics = {"priorities": False, "bindings": False}
     return {"idle_wait": idle_wait, "send_timeout": SEND_SECONDS, **only_three_topics, "client_file": client_file()}
 
@@ -63,11 +65,11 @@ def has_share_groups() -> bool | None:
     if file is None and "security.protocol" in kafka_options():
         return False  # the transport cannot log in, because only librdkafka reads KAFKA_OPTIONS
     is_offered = offers_share_groups(bootstrap_servers(), security, ASK_SECONDS)
-    if not is_offered or file is None:
+    if not is_offered or file is None:  # ACLs are checked only with a client properties file (BOARD_KAFKA_CONFIG)
         return is_offered
     rights = [*to_consume(group(), topics()), *(right for topic in topics() for right in to_produce(topic))]
     try:
-        is_set_up = can_create(Options.parse(url(), {"client_file": file}), queue())
+        is_set_up = can_create(Options.parse(url(), {"client_file": file}), queue())  # tries to create the queue's topics
         return is_set_up and not missing_rights(bootstrap_servers(), security, rights)
     except (ConnectionFailed, Unavailable):
         return None

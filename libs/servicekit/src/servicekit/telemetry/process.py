@@ -21,12 +21,16 @@ from servicekit.telemetry import metrics, tracing
 from servicekit.telemetry.metrics import Sample, Source
 
 log = logging.getLogger(__name__)
+# [IPV6]:PORT, or HOST:PORT with an optional host.
 _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[0-9A-Fa-f:.]+)\]|(?P<host>[A-Za-z0-9.-]*)):(?P<port>[0-9]{1,5})")
 
 
 @contextmanager
 def observed(process: str, **sources: Source) -> Iterator[None]:
-    """Wrap the main loop of a "server", "worker" or "jobs" process. Scrapes call `sources` and the apps' `metric_sources`."""
+    """Wrap the main loop of a "server", "worker" or "jobs" process, with metrics and tracing on.
+
+    A source is a function that returns samples at each Prometheus scrape. AppConfigs list further ones in `metric_sources`.
+    """
     _start_metrics(process, sources)
     _start_tracing(process)
     try:
@@ -45,11 +49,11 @@ def _pools() -> Iterator[Sample]:
         if (pool := getattr(connection, "pool", None)) is None:
             continue
         stats, labels = pool.get_stats(), {"database": connection.alias}
-        # Django opens a pool at the first query. Until then the pool reports its minimum size.
-        used = 0 if pool.closed else stats["pool_size"] - stats["pool_available"]
+        # Django opens a pool at the first query. Until then the pool reports its minimum size, although none is in use.
+        used_count = 0 if pool.closed else stats["pool_size"] - stats["pool_available"]
         yield Sample("board_db_pool_max_connections", labels, stats["pool_max"])
         yield Sample("board_db_pool_connections", labels | {"state": "idle"}, stats["pool_available"])
-        yield Sample("board_db_pool_connections", labels | {"state": "used"}, used)
+        yield Sample("board_db_pool_connections", labels | {"state": "used"}, used_count)
         yield Sample("board_db_pool_waiting", labels, stats.get("requests_waiting", 0))
         yield Sample("board_db_pool_wait_seconds_total", labels, stats.get("requests_wait_ms", 0) / 1000)
         yield Sample("board_db_pool_timeouts_total", labels, stats.get("requests_errors", 0))
@@ -59,8 +63,8 @@ def _start_metrics(process: str, sources: Mapping[str, Source]) -> None:
     address = os.environ.get("BOARD_METRICS", "").strip()
     if address in ("", "off"):
         return
-    found = _ADDRESS.fullmatch(address)
-    if found is None or not 0 < int(found["port"]) <= environment.PORT_MAX:
+    match = _ADDRESS.fullmatch(address)
+    if match is None or not 0 < int(match["port"]) <= environment.PORT_MAX:
         environment.refuse("BOARD_METRICS", address, "off, or [HOST]:PORT such as 127.0.0.1:9100")
     paths = {name: path for app in apps.get_app_configs() for name, path in getattr(app, "metric_sources", ())}
     sources = {"pools": _pools, **{name: import_string(path) for name, path in paths.items()}, **sources}
@@ -68,7 +72,7 @@ def _start_metrics(process: str, sources: Mapping[str, Source]) -> None:
         from servicekit.telemetry.registry import MetricsServer, Registry  # noqa: PLC0415 - the library is optional
 
         registry = Registry({"service": _service(), "process": process}, sources)
-        MetricsServer(found["ipv6"] or found["host"], int(found["port"]), registry).start()
+        MetricsServer(match["ipv6"] or match["host"], int(match["port"]), registry).start()
     except ImportError as error:
         log.error("metrics are off: %s; install prometheus-client", error)
     except OSError as error:

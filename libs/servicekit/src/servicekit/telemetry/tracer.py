@@ -16,8 +16,7 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 
 Kind = Literal["SERVER", "CLIENT", "PRODUCER", "CONSUMER"]
 Attributes = Mapping[str, str | int]
-# How long a process that stops waits for its last spans to be exported.
-FLUSH_SECONDS = 1.0
+FLUSH_SECONDS = 1.0  # How long a process that stops waits for its last spans to be exported.
 _PROTOCOL = "http/protobuf"
 _propagator = TraceContextTextMapPropagator()
 

@@ -15,8 +15,7 @@ if TYPE_CHECKING:
     from servicekit.telemetry.tracer import Attributes, Kind, Tracer
 
 HEADER = "traceparent"
-# `servicekit.telemetry.process` sets this while tracing is on.
-tracer: "Tracer | None" = None
+tracer: "Tracer | None" = None  # `servicekit.telemetry.process` sets this while tracing is on.
 
 
 def traceparent() -> str | None:

@@ -26,8 +26,7 @@ from django.db.models import Field, Model, QuerySet
 from servicekit.outbox.faults import Fault
 
 BATCH_ROWS = 200
-# The app label and the name of a migration.
-Migration = tuple[str, str]
+Migration = tuple[str, str]  # The app label and the name of a migration.
 
 
 class BadDump(Exception):
@@ -45,20 +44,20 @@ class Header:
     def parse(cls, line: bytes) -> "Header":
         """Parse the first line of a dump. Raises BadDump if it is not a header."""
         try:
-            found = json.loads(line)
-            return cls([(str(app), str(name)) for app, name in found["migrations"]], int(found["rows"]))
+            fields = json.loads(line)
+            return cls([(str(app), str(name)) for app, name in fields["migrations"]], int(fields["rows"]))
         except (ValueError, KeyError, TypeError) as error:
             raise BadDump("the rows do not begin with the list of their migrations") from error
 
 
 def dump() -> Iterator[bytes]:
-    """Yield the lines. Call it after `snapshots.begin`. Raises BadDump for an empty database, or one that has lost its rows."""
+    """Yield the lines. Call it in a read transaction (`snapshots.begin`). Raises BadDump for an empty or a lost database."""
     migrations = sorted(MigrationRecorder(connection).applied_migrations())
     if not migrations:
         raise BadDump("the database is empty: it was never migrated")
     tables = {name: _rows_to_dump(model) for name, model in _tables(migrations).items()}
-    # `log_standing` records this fault if Kafka has events older than the database, which must then have been recreated. Nightly
-    # backups of such a database would eventually replace every backup that still has the lost rows.
+    # A database counts as lost if Kafka has events that are older than it, as the table `log_standing` records. Refuse to dump
+    # it, because nightly backups would eventually replace every backup that still has the lost rows.
     if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
         raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
     yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
@@ -119,12 +118,12 @@ def load(header: Header, lines: Iterable[bytes]) -> None:
     Raises BadDump if rows are missing or of a newer release, and DatabaseError if the database rejects them.
     """
     with connection.cursor() as cursor:
-        # Through a write-ahead log, every page would be on the disk twice. The next connection turns it on again.
+        # SQLite's WAL would store every page twice, so it is off until the next connection. PostgreSQL must not time out.
         cursor.execute("PRAGMA journal_mode = MEMORY" if connection.vendor == "sqlite" else "SET statement_timeout = 0")
     _migrate(known(header.migrations))
     tables = _tables(header.migrations)
     with connection.constraint_checks_disabled(), transaction.atomic():
-        # Migrations make rows too, such as the first boards.
+        # Empty the tables, because migrations create rows too (such as the first boards), which the dump already has.
         connection.ops.execute_sql_flush(connection.ops.sql_flush(no_style(), list(tables)))
         count = sum(_insert(tables[table], columns, rows) for table, columns, rows in _batches(iter(lines)))
         if count != header.rows:
@@ -140,7 +139,7 @@ def _migrate(migrations: list[Migration]) -> None:
     executor = MigrationExecutor(connection)
     graph = executor.loader.graph
     order = dict.fromkeys(step for target in migrations for step in graph.forwards_plan(target))
-    executor.migrate(None, plan=[(graph.nodes[step], False) for step in order])
+    executor.migrate(None, plan=[(graph.nodes[step], False) for step in order])  # False means forwards
 
 
 def _batches(lines: Iterator[bytes]) -> Iterator[tuple[str, list[str], list[list[Any]]]]:
@@ -149,7 +148,7 @@ def _batches(lines: Iterator[bytes]) -> Iterator[tuple[str, list[str], list[list
     while contents := [json.loads(line) for line in islice(lines, BATCH_ROWS)]:
         rows: list[list[Any]] = []
         for content in contents:
-            if isinstance(content, list):
+            if isinstance(content, list):  # a row; any other line is an object that begins the next table
                 rows.append(content)
                 continue
             if rows:
@@ -168,7 +167,7 @@ def _insert(model: type[Model], columns: list[str], rows: list[list[Any]]) -> in
         [field.get_db_prep_save(field.to_python(value), database) for field, value in zip(fields, row, strict=True)]
         for row in rows
     ]
-    names, places = ", ".join(map(quote, columns)), ", ".join(["%s"] * len(columns))
+    names, placeholders = ", ".join(map(quote, columns)), ", ".join(["%s"] * len(columns))
     with database.cursor() as cursor:
-        cursor.executemany(f"INSERT INTO {quote(model._meta.db_table)} ({names}) VALUES ({places})", values)  # noqa: S608 - quoted names of a model's table and columns
+        cursor.executemany(f"INSERT INTO {quote(model._meta.db_table)} ({names}) VALUES ({placeholders})", values)  # noqa: S608 - quoted names of a model's table and columns
     return len(rows)

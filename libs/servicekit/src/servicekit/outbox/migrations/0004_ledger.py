@@ -7,7 +7,10 @@ from django.db import migrations, models
 
 
 def mark_used_database_as_examined(apps: Any, schema_editor: Any) -> None:
-    """Give a database that has used its outbox a row without `created_at`, or its earlier events would suggest it was lost."""
+    """Create the `LogStanding` row, without `created_at`, in a database that has already used its outbox.
+
+    Otherwise the row would be created later with that time, and the older events in Kafka would suggest a lost database.
+    """
     alias = schema_editor.connection.alias
     if any(apps.get_model("servicekit_outbox", name).objects.using(alias).exists() for name in ("RelayLease", "OutboxEvent")):
         apps.get_model("servicekit_outbox", "LogStanding").objects.using(alias).create(database=uuid.uuid4(), is_examined=True)

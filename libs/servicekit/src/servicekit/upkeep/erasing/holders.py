@@ -10,8 +10,9 @@ from typing import NamedTuple
 
 from servicekit.db.plain_sql import rows
 
-# A session's snapshot (backend_xmin) keeps rows only in its own database, but a WAL sender's (datname is null) in all databases.
-# So does a transaction that has written (backend_xid), since every new snapshot begins at its id. A plain VACUUM keeps nothing.
+# `age(x) > age(%s::xid)` means that x is older than the given transaction. A snapshot (backend_xmin) keeps rows in its own
+# database, or in all if it is a WAL sender's (datname is null). A transaction that has written (backend_xid) also keeps rows in
+# all databases, since every new snapshot begins at its id. A plain VACUUM keeps nothing, and is left out.
 _SESSIONS = """
     SELECT pid, usename, datname, application_name FROM pg_stat_activity
     WHERE pid <> pg_backend_pid() AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
@@ -26,7 +27,7 @@ _SLOTS = """
 _STOPPED_SLOTS = """
     SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND restart_lsn < %s::pg_lsn
 """
-# PostgreSQL 16 and later do not have this setting.
+# PostgreSQL 16 and later do not have this setting. The argument `true` then yields null instead of an error.
 _DEFERRED = "SELECT 1 WHERE current_setting('vacuum_defer_cleanup_age', true)::int > age(%s::xid)"
 _LOCKERS = """
     SELECT DISTINCT pid, usename, datname, application_name FROM pg_locks JOIN pg_stat_activity USING (pid)
@@ -44,14 +45,15 @@ class Holder(NamedTuple):
 
 
 def of_deleted_rows(xid: str, *, is_catalog: bool) -> list[Holder]:
-    """Return what keeps the rows that were deleted before the transaction `xid`. Logical slots hold only system catalogs."""
-    found = [_session(*row) for row in rows(_SESSIONS, xid, xid)]
-    found += [_slot(*row) for row in rows(_SLOTS, xid, is_catalog, xid)]
+    """Return what keeps the rows that were deleted before the transaction `xid`. Logical slots count only if `is_catalog`."""
+    holders = [_session(*row) for row in rows(_SESSIONS, xid, xid)]
+    holders += [_slot(*row) for row in rows(_SLOTS, xid, is_catalog, xid)]
     for name, database in rows(_PREPARED, xid):
-        found.append(Holder(f"the prepared transaction {name!r} in the database {database} (commit it or roll it back)", False))
+        description = f"the prepared transaction {name!r} in the database {database} (commit it or roll it back)"
+        holders.append(Holder(description, is_active=False))
     if rows(_DEFERRED, xid):
-        found.append(Holder("the setting vacuum_defer_cleanup_age (set it to 0)", False))
-    return found
+        holders.append(Holder("the setting vacuum_defer_cleanup_age (set it to 0)", is_active=False))
+    return holders
 
 
 def of_wal(position: str) -> list[Holder]:
@@ -75,7 +77,7 @@ def _slot(name: str, is_active: bool) -> Holder:
     if is_active:
         return Holder(f"the replication slot {name} (end the long query on its standby, or let its subscriber catch up)", True)
     remedy = f"start its standby or subscriber, or SELECT pg_drop_replication_slot('{name}')"
-    return Holder(f"the unused replication slot {name} ({remedy})", False)
+    return Holder(f"the unused replication slot {name} ({remedy})", is_active=False)
 
 
 def sqlite_readers(path: Path) -> list[int]:
@@ -84,7 +86,6 @@ def sqlite_readers(path: Path) -> list[int]:
         inode = path.with_name(f"{path.name}-shm").stat().st_ino
         # Each line ends with the process, device:inode, and the first and the last byte (proc_locks(5)).
         locks = [line.split()[-4:] for line in Path("/proc/locks").read_text().splitlines()]
-        return sorted(
-            {int(pid) for pid, file, first, _ in locks if file.endswith(f":{inode}") and int(first) in _READ_LOCK_BYTES}
-        )
+        pids = {int(pid) for pid, file, start, _ in locks if file.endswith(f":{inode}") and int(start) in _READ_LOCK_BYTES}
+        return sorted(pids)
     return []

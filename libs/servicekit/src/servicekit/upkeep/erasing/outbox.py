@@ -10,8 +10,7 @@ from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.upkeep.erasing.batches import batches, written_before
 from servicekit.upkeep.erasing.waiting import NotErased, wait_until
 
-# How long to wait for the relay to send at least one more event.
-SEND_SECONDS = 60.0
+SEND_SECONDS = 60.0  # How long to wait for the relay to send at least one more event.
 
 
 def wait_until_sent(began: datetime) -> None:

@@ -23,26 +23,25 @@ from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErase
 BATCH_PAGES = 1000
 # SQLite's busy timeout. It is short, because writers are blocked while a checkpoint waits for readers.
 BUSY_SECONDS = 0.1
-# The first byte of a b-tree page -> the size of its header.
-HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}
-# Other pages begin with a page number. Below this limit its first byte is 0 or 1, so they cannot be mistaken for b-tree pages.
+HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}  # The first byte of a b-tree page -> the size of its header.
+# Overflow and freelist pages begin with a page number. Below this limit its first byte is 0 or 1, unlike that of a b-tree page.
 PAGES_MAX = 1 << 25
 
 
 def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
     """Zero the unused bytes of all pages, calling `progress` with page counts. Raises NotErased if it cannot finish.
 
-    No other connection of this process may be open: closing any descriptor of the file ends all their locks.
+    No other connection of this process may be open: closing any descriptor of a file drops all POSIX locks of the process.
     """
     with path.open("r+b") as file, closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
-        # With auto_vacuum there are pointer maps, which look like b-tree pages.
+        # With auto_vacuum there are pointer maps, which look like b-tree pages and would be damaged.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
             raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
-        first = 1  # counted from 0; page 0 is skipped, since it has the schema and begins with the file header
-        while first < (count := int(_pragma(database, "page_count"))):
-            progress(first, count)
-            _wait_for_batch(partial(_scrub_batch, database, path, file.fileno(), first), path)
-            first += BATCH_PAGES
+        first_page = 1  # counted from 0; page 0 is skipped, since it has the schema and begins with the file header
+        while first_page < (count := int(_pragma(database, "page_count"))):
+            progress(first_page, count)
+            _wait_for_batch(partial(_scrub_batch, database, path, file.fileno(), first_page), path)
+            first_page += BATCH_PAGES
 
 
 def _wait_for_batch(scrub_batch: Callable[[], bool], path: Path) -> None:
@@ -60,7 +59,7 @@ def _pragma(database: sqlite3.Connection, name: str) -> str:
 def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, first: int) -> bool:
     """Scrub up to BATCH_PAGES pages from the page `first` on. Return False if a reader or a writer prevents it."""
     try:
-        _pragma(database, "wal_checkpoint(PASSIVE)")  # most of the work, and it holds up nobody
+        _pragma(database, "wal_checkpoint(PASSIVE)")  # copies most of the WAL first, without blocking anybody
         with write_lock(), database:
             _pragma(database, "wal_checkpoint(TRUNCATE)")
             database.execute("BEGIN IMMEDIATE")
@@ -75,7 +74,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
             # This commit changes nothing, but makes other connections drop their cached pages, which still have the old bytes.
             database.execute(f"PRAGMA user_version = {_pragma(database, 'user_version')}")
     except sqlite3.OperationalError as error:
-        if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:
+        if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:  # the low byte is the primary result code
             raise
         return False
     return True
@@ -86,8 +85,8 @@ def _zero_gap(descriptor: int, position: int, size: int) -> None:
     page = os.pread(descriptor, size, position)
     if not page or page[0] not in HEADER_BYTES:
         return
-    cells, content = struct.unpack_from(">HH", page, 3)  # the number of cells, and where their content starts (0 is 65536)
-    begin = HEADER_BYTES[page[0]] + 2 * cells
-    gap = page[begin : content or 1 << 16]
+    cell_count, content_start = struct.unpack_from(">HH", page, 3)  # two big-endian numbers at byte 3 of the header
+    gap_start = HEADER_BYTES[page[0]] + 2 * cell_count  # each cell has a pointer of two bytes
+    gap = page[gap_start : content_start or 65_536]  # the file format stores 65,536 as 0
     if gap.count(0) != len(gap):
-        os.pwrite(descriptor, bytes(len(gap)), position + begin)
+        os.pwrite(descriptor, bytes(len(gap)), position + gap_start)

@@ -1,7 +1,7 @@
 """A fast path for republishing a database: events that only repeat the log go straight to Kafka, and consumers skip them.
 
 To erase deleted data, a purge publishes every row again as events, and then deletes the older log (ADR 0095). A redundant event
-repeats what consumers have applied, and needs no outbox: if it is lost, the run never marks its end, and the old log is kept.
+repeats what consumers have applied, and needs no outbox: if it is lost, the republish is unfinished, and the old log is kept.
 Each key keeps its order, because an event is sent while its row is locked, and only if none of its key waits in the outbox.
 """
 
@@ -38,9 +38,9 @@ class Consumed:
     def read(cls, path: Path) -> Self:
         """Read a JSON object with both fields as lists of [topic, partition, offset]. Raises ValueError if that fails."""
         try:
-            found = json.loads(path.read_bytes())
-            ends = {(topic, int(number)): int(offset) for topic, number, offset in found["ends"]}
-            return cls(ends, {(topic, int(number), int(offset)) for topic, number, offset in found["dead_letters"]})
+            fields = json.loads(path.read_bytes())
+            ends = {(topic, int(number)): int(offset) for topic, number, offset in fields["ends"]}
+            return cls(ends, {(topic, int(number), int(offset)) for topic, number, offset in fields["dead_letters"]})
         except (OSError, ValueError, KeyError, TypeError) as error:
             raise ValueError(f"{path} must list `ends` and `dead_letters` as [topic, partition, offset]: {error!r}") from error
 
@@ -52,9 +52,10 @@ def is_redundant(table: Table, logged: Mapping[int, Logged], restated: Restated)
     """Return whether consumers have applied an event equal to `restated`. `logged` is the log's state of each row, by its id."""
     fact = fact_of(table, restated.event)  # the value that the event gives one part of a row, such as its like count
     in_log = logged.get(fact.row_id)
+    # The event is needed if the log lacks the row or this part, differs from the database, or a consumer has missed an event.
     if in_log is None or in_log.is_corrected or not in_log.is_applied or (part := in_log.parts.get(fact.part)) is None:
         return False
-    if restated.time is not None:  # a backdated event, which has a counter's value at the end of its first day
+    if restated.time is not None:  # a backdated event with a post's count after its first day; `part.first` is the log's
         return part.first is not None and (part.first.time, part.first.number) == (restated.time, fact.value)
     return part.digest == fact.digest
 
@@ -67,54 +68,55 @@ class BulkSender:
 
     def __init__(self, producer: Producer, starts: Mapping[Partition, int]) -> None:
         self._producer = producer
-        self._partitioner, self._sending = Partitioner(), position_table.Sending()
+        self._partitioner = Partitioner()  # chooses the same partitions as the outbox does
+        self._sending = position_table.Sending()  # supplies the `outbox` header, and stores the offsets of sent records
         # Read the history of partition counts only once: it covers every key in the log, and a reread could fail in a failover.
         self._partitioner.refresh(producer, {topic for topic, _ in starts})
-        self._last: dict[Partition, Message] = {}
+        self._last_messages: dict[Partition, Message] = {}
         self._is_in_order = True
         # Every record has a header with its outbox row's id, by which a restored older database is detected. These records have
         # no rows, so they share the id of a row that is created, counted as sent, and deleted.
         with unit_of_work():
             row = OutboxEvent.objects.create(topic="", key="", value=b"")
-            shared = [("content-type", CONTENT_TYPE), *self._sending.headers(row)]
+            shared_headers = [("content-type", CONTENT_TYPE), *self._sending.headers(row)]
             self._sending.record([row.id], [])
             row.delete()
-        self._headers: dict[Partition, Any] = {
-            partition: [*shared, (redundant.HEADER, str(start))] for partition, start in starts.items()
+        self._headers: dict[Partition, Any] = {  # Consumers skip a record while its partition begins at `start`.
+            partition: [*shared_headers, (redundant.HEADER, str(start))] for partition, start in starts.items()
         }
 
     def prepare(self) -> None:
-        """Begin a batch."""
         self._is_in_order = True
 
     def send(self, rows: Sequence[OutboxEvent], changed_keys: set[str]) -> list[OutboxEvent]:
         """Send the unsaved rows whose keys have only redundant events, and return the others, which belong in the outbox."""
         unsent = OutboxEvent.objects.filter(sent_at__isnull=True, key__in={row.key for row in rows})
-        excluded, others = changed_keys | set(unsent.values_list("key", flat=True)), []
-        numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}  # partition numbers; -1 means the outbox
-        for topic, key in numbers:
-            if (chosen := self._partitioner.choose(topic, key)) is not None:
-                numbers[topic, key] = chosen
+        outbox_keys = changed_keys | set(unsent.values_list("key", flat=True))
+        outbox_rows = []
+        partition_numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}  # -1 if unknown; the row goes to the outbox
+        for topic, key in partition_numbers:
+            if (number := self._partitioner.choose(topic, key)) is not None:
+                partition_numbers[topic, key] = number
         for row in rows:
             key = keys.for_record(row)
-            number = numbers[row.topic, key]
-            if row.key in excluded or (headers := self._headers.get((row.topic, number))) is None:
-                others.append(row)
+            number = partition_numbers[row.topic, key]
+            if row.key in outbox_keys or (headers := self._headers.get((row.topic, number))) is None:
+                outbox_rows.append(row)
             else:
-                self._producer.produce(row.topic, bytes(row.value), key, number, headers=headers, on_delivery=self._reported)
-        if self._producer.flush(LOCKED_SECONDS):
+                self._producer.produce(row.topic, bytes(row.value), key, number, headers=headers, on_delivery=self._on_report)
+        if self._producer.flush(LOCKED_SECONDS):  # Some events are still in flight, and may land after the rows are unlocked.
             self._is_in_order = False
-        return others
+        return outbox_rows
 
-    def _reported(self, error: KafkaError | None, message: Message) -> None:
+    def _on_report(self, error: KafkaError | None, message: Message) -> None:
         if error is not None:
             self._is_in_order = False
         elif (offset := message.offset()) is not None and offset >= 0:
-            self._last[str(message.topic()), int(message.partition() or 0)] = message
+            self._last_messages[str(message.topic()), int(message.partition() or 0)] = message
 
     def confirm(self) -> bool:
         """Wait for all outcomes. Return False if an event has failed, or was so late that it may follow a newer one."""
-        if self._producer.flush(marks.FLUSH_SECONDS):
+        if self._producer.flush(marks.FLUSH_SECONDS):  # returns the number of events that are still in flight
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         return self._is_in_order
 
@@ -122,7 +124,7 @@ class BulkSender:
         """Store the offset of each partition's last event, as the outbox relay does, so that its loss from the log is noticed."""
         placed = [
             (OutboxEvent(topic=topic, value=message.value() or b""), number, int(message.offset() or 0))
-            for (topic, number), message in self._last.items()
+            for (topic, number), message in self._last_messages.items()
         ]
         for placement in placed:
             # With one row in each transaction, this cannot deadlock with the relay.

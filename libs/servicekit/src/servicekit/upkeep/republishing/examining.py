@@ -25,8 +25,7 @@ from servicekit.upkeep.republishing.reading import Records, records
 from servicekit.upkeep.republishing.tables import Publisher
 
 BATCH = 200
-# How long a command retries. This is longer than a leader election.
-RETRY_TIMEOUT_SECONDS = 20.0
+RETRY_TIMEOUT_SECONDS = 20.0  # How long a command retries. This is longer than a leader election.
 RETRY_SECONDS = 0.5
 
 
@@ -47,10 +46,8 @@ class Examiner:
         self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
         # Each partition's end offset and `sent` when `_check_last_event` last passed. While both are the same, it is skipped.
         self._confirmed: dict[Partition, tuple[int, int]] = {}
-        # The id of each partition's topic at the last examination.
-        self.topic_ids: dict[Partition, str] = {}
-        # The range of each partition's offsets at the last examination.
-        self.ranges: dict[Partition, range] = {}
+        self.topic_ids: dict[Partition, str] = {}  # The id of each partition's topic at the last examination.
+        self.ranges: dict[Partition, range] = {}  # The range of each partition's offsets at the last examination.
 
     def close(self) -> None:
         self._consumer.close()
@@ -65,13 +62,13 @@ class Examiner:
         try:
             self.ranges = ranges = self._ranges()
             for partition in ranges:
-                known = positions.setdefault(partition, LogPosition(topic=partition[0], partition=partition[1]))
-                self._check_topic(standing, known, self.topic_ids[partition])
+                position = positions.setdefault(partition, LogPosition(topic=partition[0], partition=partition[1]))
+                self._check_topic(standing, position, self.topic_ids[partition])
             for partition, offsets in ranges.items():
                 self._check_last_event(positions[partition], offsets)
             if not self._check_new_records(standing, positions, ranges, seconds):
                 return False
-            # Read again: a republish may have ended, and the log been cut, since the positions were read.
+            # The log must begin at or before `covered`. If it does not, reread the positions: a republish may have just ended.
             if any(offsets.start > positions[partition].covered for partition, offsets in ranges.items()):
                 positions |= position_table.positions()
             for (topic, number), offsets in ranges.items():
@@ -94,7 +91,8 @@ class Examiner:
 
     def has_same_topic(self) -> bool:
         """Return whether any topic still had the id that the database has stored, at the last examination."""
-        return any(self.topic_ids.get(partition) == known.topic_id for partition, known in position_table.positions().items())
+        positions = position_table.positions()
+        return any(self.topic_ids.get(partition) == position.topic_id for partition, position in positions.items())
 
     def _ranges(self) -> dict[Partition, range]:
         topics = self._topics.describe(self._publisher.topics)
@@ -104,32 +102,31 @@ class Examiner:
         return {partition: self._offsets(partition) for partition in self.topic_ids}
 
     def _offsets(self, partition: Partition) -> range:
-        found = self._consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS)
-        if found is None:
+        watermarks = self._consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS)
+        if watermarks is None:
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
-        return range(*found)
+        return range(*watermarks)
 
-    def _check_topic(self, standing: LogStanding, known: LogPosition, topic_id: str) -> None:
-        if not known.topic_id:
-            position_table.move(standing, (known.topic, known.partition), topic_id=topic_id)
-        elif known.topic_id != topic_id:
-            raise Found(Fault.LOST_LOG, f"{known.topic} had the id {known.topic_id} and has {topic_id}")
+    def _check_topic(self, standing: LogStanding, position: LogPosition, topic_id: str) -> None:
+        if not position.topic_id:  # The partition is new, so store its topic's id. Another id later shows a recreated topic.
+            position_table.move(standing, (position.topic, position.partition), topic_id=topic_id)
+        elif position.topic_id != topic_id:
+            raise Found(Fault.LOST_LOG, f"{position.topic} had the id {position.topic_id} and has {topic_id}")
 
-    def _check_last_event(self, known: LogPosition, offsets: range) -> None:
+    def _check_last_event(self, position: LogPosition, offsets: range) -> None:
         """Check that the last event that the relay has sent is still at the offset that the broker acknowledged."""
-        partition, name = (known.topic, known.partition), f"{known.topic}-{known.partition}"
-        if known.sent <= offsets.start or self._confirmed.get(partition) == (offsets.stop, known.sent):
+        partition, name = (position.topic, position.partition), f"{position.topic}-{position.partition}"
+        if position.sent <= offsets.start or self._confirmed.get(partition) == (offsets.stop, position.sent):
+            return  # Nothing was sent, or the event was deleted with the log's beginning, or it was already checked.
+        if position.sent > offsets.stop:
+            if self._is_out_of_range(partition, position.sent):
+                raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {position.sent}")
             return
-        if known.sent > offsets.stop:
-            if self._is_out_of_range(partition, known.sent):
-                raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {known.sent}")
-            return
-        found = [
-            position_table.digest(message.value()) for _, message in self._read({partition: range(known.sent - 1, known.sent)})
-        ]
-        if found != [known.digest]:
-            raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {known.sent - 1} than was sent")
-        self._confirmed[partition] = (offsets.stop, known.sent)
+        last_records = self._read({partition: range(position.sent - 1, position.sent)})
+        digests = [position_table.digest(message.value()) for _, message in last_records]
+        if digests != [position.digest]:
+            raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {position.sent - 1} than was sent")
+        self._confirmed[partition] = (offsets.stop, position.sent)
 
     def _is_out_of_range(self, partition: Partition, offset: int) -> bool:
         """Return whether a Fetch at this offset is rejected. A new leader's high watermark may lag, and so proves nothing."""
@@ -151,44 +148,45 @@ class Examiner:
     ) -> bool:
         """Check that this service's unexamined events come from this database. Return whether all were read in time."""
         began = time.monotonic()
-        new = {
+        new_ranges = {
             partition: range(max(offsets.start, positions[partition].examined), offsets.stop)
             for partition, offsets in ranges.items()
         }
-        reached: dict[Partition, int] = {}
+        next_offsets: dict[Partition, int] = {}
         is_done = True
-        with closing(self._read(new)) as found:
-            while batch := list(islice(found, BATCH)):
+        with closing(self._read(new_ranges)) as log_records:
+            while batch := list(islice(log_records, BATCH)):
                 self._check_sources(standing, [message for _, message in batch])
-                reached |= {partition: int(message.offset() or 0) + 1 for partition, message in batch}
+                next_offsets |= {partition: int(message.offset() or 0) + 1 for partition, message in batch}
                 if seconds is not None and time.monotonic() - began > seconds:
                     is_done = False
                     break
-        for partition, offset in reached.items():
+        for partition, offset in next_offsets.items():
             position_table.move(standing, partition, examined=offset)
         return is_done
 
     def _check_sources(self, standing: LogStanding, messages: Sequence[Message]) -> None:
-        # Each record's header names the service, the database and the outbox row that it came from. `own` are this database's.
-        own: list[tuple[int, Message]] = []
+        """Raise Found if an event of this service is unknown to this database. A header names each one's database and row."""
+        own_records: list[tuple[int, Message]] = []  # The records that name this database, with their outbox rows' ids.
         for message in messages:
             header = position_table.SourceHeader.of(headers_of(message))
             if header is not None and header.service != service_name():
                 continue
             if header is not None and header.database == standing.database.hex:
-                own.append((header.row_id, message))
+                own_records.append((header.row_id, message))
             elif _predates_database(message, standing) and (header is not None or self._is_of_source(message)):
                 raise Found(Fault.LOST_DATABASE, f"the event at {_address(message)} is older than the database")
             elif header is not None:
                 raise Found(Fault.OLDER_DATABASE, f"the event at {_address(message)} is from another database")
-        if not own:
+        if not own_records:
             return
-        rows = dict(OutboxEvent.objects.filter(id__in=[row_id for row_id, _ in own]).values_list("id", "value"))
-        # An event must equal its outbox row. If the row was pruned, it was sent before, so its id is at most `highest_sent`,
-        # provided that this is read after the rows.
-        highest = position_table.standing().highest_sent
-        for row_id, message in own:
-            if bytes(rows[row_id]) != message.value() if row_id in rows else row_id > highest:
+        row_values = dict(OutboxEvent.objects.filter(id__in=[row_id for row_id, _ in own_records]).values_list("id", "value"))
+        # An event must equal its outbox row. A row that is gone must have been sent and pruned, so its id must be at most
+        # `highest_sent`. Read that after the rows, so that it covers a row that was sent and pruned in between.
+        highest_sent = position_table.standing().highest_sent
+        for row_id, message in own_records:
+            is_known = bytes(row_values[row_id]) == message.value() if row_id in row_values else row_id <= highest_sent
+            if not is_known:
                 raise Found(Fault.OLDER_DATABASE, f"it knows nothing of its event at {_address(message)}")
 
     def _is_of_source(self, message: Message) -> bool:
@@ -199,7 +197,8 @@ class Examiner:
 
 
 def _predates_database(message: Message, standing: LogStanding) -> bool:
-    return standing.created_at is not None and 0 < message.timestamp()[1] < standing.created_at.timestamp() * 1000
+    _, timestamp_ms = message.timestamp()  # Not positive if the record has no time.
+    return standing.created_at is not None and 0 < timestamp_ms < standing.created_at.timestamp() * 1000
 
 
 def _address(message: Message) -> str:

@@ -1,7 +1,8 @@
 """`manage.py republish` publishes the current state of this service's database as events again, so that Kafka's log matches it.
 
-By default it repairs a disagreement, such as a lost log or a restored database. `--routine` only makes older records dispensable.
-`--consumed` names a file with the offsets that the consumers have applied, so that they can skip unchanged state.
+By default it repairs a disagreement, such as a lost log or a restored database. `--routine` repairs nothing: it repeats the
+state so that older records can be deleted from the log. `--consumed` names a file with the offsets that the consumers have
+applied, so that they can skip unchanged state. `--check` only compares log and database.
 """
 
 import json
@@ -41,7 +42,7 @@ class Command(BaseCommand):
             raise CommandError("--consumed needs --routine: after a repair, the consumers must apply every event")
         if options["check"]:
             self._check()
-            # The errors that block a whole topic in the outbox. The CLI's `board status` shows them if it cannot ask the workers.
+            # Also print the errors that block a whole topic in the outbox, for `board status` when it cannot reach the workers.
             refused = [str(group) for group in refusals.summary() if group.error in refusals.OF_TOPIC]
             self.stdout.write(json.dumps({"refused": refused}) if options["json"] else "the log and the database agree")
             return
@@ -63,7 +64,7 @@ class Command(BaseCommand):
         self.stdout.write(_as_json(result) if options["json"] else text)
 
     def _check(self) -> None:
-        publisher = configured_publisher()
+        publisher = configured_publisher()  # The topics and tables that this service republishes.
         if publisher is None:
             raise CommandError(f"{service_name()} has no setting REPUBLISH")
         try:
@@ -71,12 +72,12 @@ class Command(BaseCommand):
                 examiner.examine_with_retries()  # Compares log and database, and records any fault in a table.
         except (KafkaException, TopicMissing) as error:
             raise CommandError(f"the log cannot be read: {error}") from error
-        if fault := position_table.describe(position_table.standing()):
+        if fault := position_table.describe(position_table.standing()):  # `standing` returns the row with the recorded fault.
             raise CommandError(fault)
 
 
 def _as_json(result: Result) -> str:
     begins: dict[str, dict[int, int]] = {}  # The offsets at which the republish began, by topic and partition.
-    for (topic, number), offset in sorted(result.begins.items()):
-        begins.setdefault(topic, {})[number] = offset
+    for (topic, partition), offset in sorted(result.begins.items()):
+        begins.setdefault(topic, {})[partition] = offset
     return json.dumps(vars(result) | {"run": format_time(result.run), "begins": begins})
