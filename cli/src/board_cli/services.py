@@ -37,7 +37,7 @@ class Service:
     port: int  # The distance of its port from the port base; with the default base, 1 is port 8001.
     database: bool = False
     jobs: bool = False  # Whether it has periodic jobs.
-    keys: bool = False  # Whether it creates the keys for signing tokens; only this service can read the private one.
+    keys: bool = False  # Whether it creates the key pair for signing tokens; only this service can read the private key.
     topics: tuple[str, ...] = ()  # The topics to which it publishes.
     group: str | None = None  # Its consumer group, which reads the board's events. Such a service has `manage.py rebuild`.
     directory: Path = field(default=Path(), compare=False)  # Where its manage.py is.
@@ -45,8 +45,7 @@ class Service:
     reads: tuple[str, ...] | None = None
     writes: tuple[str, ...] = ()  # Topics of other services to which it publishes too.
     tasks: bool = False  # Whether its worker runs Celery tasks.
-    # Its port if a user's service asks for `port`, which an earlier release left free for users.
-    fallback_port: int | None = None
+    fallback_port: int | None = None  # Where a built-in service moves if a user's older service already has its `port`.
 
     @property
     def consumed(self) -> tuple[str, ...]:
@@ -55,7 +54,7 @@ class Service:
 
     @property
     def jobs_topic(self) -> str:
-        """The name of its Celery queue; on a cluster without share groups also that of the queue's topic and group."""
+        """The name of its Celery queue. Without Kafka's share groups (KIP-932), the queue is a plain topic of this name."""
         return f"{self.name}-jobs"
 
     @property
@@ -80,16 +79,17 @@ def installed() -> dict[str, Service]:
 
 
 def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
-    asked = list(map(read, manifests))
-    found = sorted((_moved_if_taken(service, asked) for service in asked), key=lambda service: service.port)
-    for first, second in itertools.pairwise(found):
+    declarations = list(map(read, manifests))
+    services = sorted((_moved_if_taken(service, declarations) for service in declarations), key=lambda service: service.port)
+    for first, second in itertools.pairwise(services):
         if first.port == second.port:
-            free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in found})
+            free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in services})
             raise BadManifest(f"services {first.name} and {second.name} both have port = {first.port}; free are {free}")
-    return {service.name: service for service in found}
+    return {service.name: service for service in services}
 
 
 def _moved_if_taken(service: Service, services: list[Service]) -> Service:
+    """Move the service to its fallback port if a service that cannot move (it has no fallback) declares the same port."""
     is_taken = any(other.port == service.port and other.fallback_port is None for other in services)
     return replace(service, port=service.fallback_port) if service.fallback_port is not None and is_taken else service
 
@@ -105,8 +105,8 @@ def read(path: Path) -> Service:
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
     if table.get("port") not in PORTS or table.get("fallback_port", 0) not in PORTS:
         raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}; {ADVICE}")
-    in_source = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
-    packages = [manifest["package"]] if "package" in manifest else in_source
+    source_packages = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
+    packages = [manifest["package"]] if "package" in manifest else source_packages
     if len(packages) != 1:
         raise BadManifest(f"{path.parent}: there must be one package with settings, src/PACKAGE/settings.py")
     table |= {key: tuple(value) for key, value in table.items() if isinstance(value, list)}

@@ -35,8 +35,8 @@ class Candidate(NamedTuple):
 def offsets(bootstrap_servers: str, counts: Mapping[str, int]) -> dict[tuple[str, int], range]:
     """Return the offsets in each partition of topics with these numbers of partitions. Raises KafkaException if that fails."""
     with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, {}))) as consumer:
-        places = [(topic, number) for topic, count in counts.items() for number in range(count)]
-        return {place: range(*consumer.get_watermark_offsets(TopicPartition(*place), TIMEOUT_SECONDS)) for place in places}
+        partitions = [(topic, number) for topic, count in counts.items() for number in range(count)]
+        return {key: range(*consumer.get_watermark_offsets(TopicPartition(*key), TIMEOUT_SECONDS)) for key in partitions}
 
 
 def placed_keys(bootstrap_servers: str, ranges: Ranges) -> Iterator[tuple[bytes, int]]:
@@ -56,34 +56,35 @@ def _is_mark(value: bytes | None) -> bool:
 
 def reconstruct(keys: Iterable[tuple[bytes, int]], counts: Mapping[str, int]) -> Candidate:
     """Return the history that fits the keys best. `counts` has the present number of partitions of each topic."""
-    by_time: dict[int, list[tuple[int, int]]] = defaultdict(list)
-    highest = 0
+    keys_by_ms: dict[int, list[tuple[int, int]]] = defaultdict(list)  # The hash and the actual partition of each key.
+    highest_partition = 0
     for key, partition in set(keys):
-        by_time[_made_ms(key)].append((murmur2(key) & 0x7FFFFFFF, partition))  # As in Kafka's default partitioner.
-        highest = max(highest, partition)
+        keys_by_ms[_made_ms(key)].append((murmur2(key) & 0x7FFFFFFF, partition))  # As in Kafka's default partitioner.
+        highest_partition = max(highest_partition, partition)
     # The smallest partition count that covers all partitions in use. Empty partitions beyond it were added by hand.
-    present = min(count for count in counts.values() or [DEFAULT] if count > highest)
+    current_count = min(count for count in counts.values() or [DEFAULT] if count > highest_partition)
     # This is the Viterbi algorithm: for each number of partitions, `best` has the best history that ends with that number.
-    best = {count: Candidate(0, (Period(0, count),)) for count in range(DEFAULT, present + 1)}
+    best = {count: Candidate(0, (Period(0, count),)) for count in range(DEFAULT, current_count + 1)}
     next_ms = 0
-    for made_ms in sorted(by_time):
+    for made_ms in sorted(keys_by_ms):
         _allow_raise(best, next_ms)
         for count, (misplaced, periods) in best.items():
-            best[count] = Candidate(misplaced + sum(hashed % count != place for hashed, place in by_time[made_ms]), periods)
+            mismatches = sum(key_hash % count != partition for key_hash, partition in keys_by_ms[made_ms])
+            best[count] = Candidate(misplaced + mismatches, periods)
         next_ms = made_ms + 1
-    # Newer ids get the present number, as they do from a running producer (outbox relay) that still has the history cached.
+    # Running producers use the current count for ids newer than all these keys, so the history must end with that count.
     _allow_raise(best, next_ms)
-    return best[present]
+    return best[current_count]
 
 
 def _allow_raise(best: dict[int, Candidate], from_ms: int) -> None:
-    """Replace each history by one with fewer partitions that is raised at this time, if that moves fewer keys."""
-    leader = best[DEFAULT]  # The best history so far among those with fewer partitions.
+    """For each count, switch to a history that has fewer partitions until `from_ms`, if that misplaces fewer keys."""
+    cheapest = best[DEFAULT]  # The best history so far among those with fewer partitions.
     for count, candidate in best.items():
-        if leader.misplaced < candidate.misplaced:
-            best[count] = Candidate(leader.misplaced, (*leader.periods, Period(from_ms, count)))
+        if cheapest.misplaced < candidate.misplaced:
+            best[count] = Candidate(cheapest.misplaced, (*cheapest.periods, Period(from_ms, count)))
         else:
-            leader = candidate
+            cheapest = candidate
 
 
 def _made_ms(key: bytes) -> int:

@@ -1,6 +1,6 @@
 """Reads the setting BOARD_PARTITIONS, and reads and writes the partition history, which keeps keys in place (ADR 0094).
 
-A key is an id that contains its creation time. The outbox relays (`servicekit.outbox.partitioning`) hash it over the number of
+A key is an id that contains its creation time. The services' producers (outbox relays) hash it over the number of
 partitions that applied at that time, so adding partitions moves no key. HISTORY_TOPIC has a `Period` for each number; it exists
 only once a board has more than DEFAULT. Setup announces a new number there before it adds partitions, so event topics with more
 partitions than announced show that the history is lost.
@@ -45,11 +45,9 @@ class Period(NamedTuple):
 
 @dataclass
 class History:
-    """The current number of partitions, the highest announced number, and whether the history's first record still exists."""
-
-    recorded: int = DEFAULT
-    announced: int = DEFAULT
-    has_beginning: bool = True
+    recorded: int = DEFAULT  # The number of partitions of the newest period.
+    announced: int = DEFAULT  # The same, or a higher number if `announce` was called after that period was written.
+    has_beginning: bool = True  # False if the topic's first records are deleted; then only DEFAULT partitions are explained.
 
     def explains(self, counts: Iterable[int]) -> bool:
         """Return whether this is the whole history of topics with these numbers of partitions."""
@@ -83,7 +81,8 @@ def read(bootstrap_servers: str) -> History:
     with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, {"enable.partition.eof": True}))) as consumer:
         consumer.assign([TopicPartition(HISTORY_TOPIC, 0, OFFSET_BEGINNING)])
         while (message := consumer.poll(TIMEOUT_SECONDS)) is not None:
-            history = history or History(has_beginning=message.offset() == 0)
+            if history is None:  # The first message, a record or the EOF event, shows at which offset the topic begins.
+                history = History(has_beginning=message.offset() == 0)
             if (error := message.error()) is not None:
                 if error.code() == KafkaError._PARTITION_EOF:
                     return history
@@ -91,7 +90,7 @@ def read(bootstrap_servers: str) -> History:
             # A malformed record is skipped, as the relays do.
             with suppress(ValueError, LookupError, TypeError, OverflowError):
                 fields = json.loads(message.value() or b"")
-                if "raising_to" in fields:
+                if "raising_to" in fields:  # Written by `announce`; every other record is a `Period`.
                     history.announced = max(history.announced, int(fields["raising_to"]))
                 elif (period := Period(int(fields["from_ms"]), int(fields["partitions"]))).partitions > 0:
                     # A period from time 0 replaces all earlier ones, so it counts as the beginning.
@@ -102,11 +101,11 @@ def read(bootstrap_servers: str) -> History:
 def problem(bootstrap_servers: str) -> str:
     """Return why a starting relay could not choose partitions, or an empty string if it can. `board status` shows this."""
     try:
-        found = AdminClient(kafka_clients.for_producer(bootstrap_servers)).list_topics(timeout=TIMEOUT_SECONDS).topics
-        history = read(bootstrap_servers) if HISTORY_TOPIC in found else History()
+        topics = AdminClient(kafka_clients.for_producer(bootstrap_servers)).list_topics(timeout=TIMEOUT_SECONDS).topics
+        history = read(bootstrap_servers) if HISTORY_TOPIC in topics else History()
     except KafkaException as error:
         return f"the topic {HISTORY_TOPIC} cannot be read: {error.args[0].str()}"
-    return "" if history.explains(len(found[name].partitions) for name in TOPICS if name in found) else LOST
+    return "" if history.explains(len(topics[name].partitions) for name in TOPICS if name in topics) else LOST
 
 
 def announce(bootstrap_servers: str, count: int) -> None:
@@ -122,8 +121,8 @@ def record(bootstrap_servers: str, count: int, delay_seconds: float | None) -> N
 
 def append(bootstrap_servers: str, fields: Mapping[str, int]) -> None:
     """Append a record to the history. Raises KafkaException unless it is acknowledged."""
-    reliable = {"acks": "all", "enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000}
-    producer = Producer(with_failover(kafka_clients.for_producer(bootstrap_servers, reliable)))
+    settings = {"acks": "all", "enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000}
+    producer = Producer(with_failover(kafka_clients.for_producer(bootstrap_servers, settings)))
     reports: list[KafkaError | None] = []
     producer.produce(HISTORY_TOPIC, json.dumps(fields).encode(), partition=0, on_delivery=lambda error, _: reports.append(error))
     producer.flush()

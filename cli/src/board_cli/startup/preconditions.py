@@ -21,17 +21,17 @@ def check_data_directory(layout: Layout) -> None:
         layout.data.mkdir(parents=True, exist_ok=True)
         check_restore_finished(layout)
         _check_owner(layout)
-        free = shutil.disk_usage(layout.data).free
+        free_bytes = shutil.disk_usage(layout.data).free
         layout.log_directory.mkdir(exist_ok=True)
-        with tempfile.NamedTemporaryFile(dir=layout.log_directory, prefix=".probe-"):
+        with tempfile.NamedTemporaryFile(dir=layout.log_directory, prefix=".probe-"):  # Proves that writing works.
             pass
     except OSError as error:
         raise CliError(
             f"the data directory {layout.data} cannot be used: {error.strerror}; fix that, or choose another with --data DIR"
         ) from error
-    if free < FREE_BYTES_MIN:
+    if free_bytes < FREE_BYTES_MIN:
         raise CliError(
-            f"the disk of {layout.data} has {free // 2**20} MiB free, at least {FREE_BYTES_MIN // 2**20} MiB are needed; "
+            f"the disk of {layout.data} has {free_bytes // 2**20} MiB free, at least {FREE_BYTES_MIN // 2**20} MiB are needed; "
             "free some, or choose another place with --data DIR"
         )
 
@@ -45,18 +45,17 @@ def _check_owner(layout: Layout) -> None:
     """Check that the directory has the cluster id of a board, or only the files that a board creates before its first start."""
     if (layout.data / CLUSTER_FILE).is_file():
         return
-    own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
-    own |= {layout.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
+    directories = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
+    directories |= {layout.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
     # Other commands (simulate, pictures, the lessons' second board) may have created directories before the first ./board up.
-    known = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
-    own |= {layout.data / name for name in known}
+    names = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
+    directories |= {layout.data / name for name in names}
     for brokers in (1, BROKERS):  # A board begins with one broker or with three, and their directories are named differently.
-        made = Layout(layout.data, brokers=brokers)
-        own |= {layout.data / made.broker_name(broker_id) for broker_id in made.broker_ids}
+        variant = Layout(layout.data, brokers=brokers)
+        directories |= {layout.data / variant.broker_name(broker_id) for broker_id in variant.broker_ids}
+    files = (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE)
     for path in sorted(layout.data.iterdir()):
-        if path not in (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE) and not (
-            path in own and path.is_dir()
-        ):
+        if path not in files and not (path in directories and path.is_dir()):
             raise CliError(
                 f"the directory {layout.data} is not empty and not a board's: it holds {path.name}; nothing was changed there. "
                 "Choose an empty or a new one with --data DIR"
@@ -68,12 +67,12 @@ def check_brokers(layout: Layout) -> None:
     if layout.external_broker:
         _check_no_copy(layout)
         return
-    for made_with in (1, BROKERS):
-        first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
-        if made_with != layout.brokers and first.is_dir():
+    for count in (1, BROKERS):  # The name of the first broker's directory shows with how many brokers the board began.
+        first_directory = layout.data / Layout(layout.data, brokers=count).broker_name(1)
+        if count != layout.brokers and first_directory.is_dir():
             raise CliError(
-                f"the data in {layout.data} is of a board with {made_with} broker{'s' * (made_with > 1)}; run it as such with "
-                f"{PROGRAM} up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
+                f"the data in {layout.data} is of a board with {count} broker{'s' * (count > 1)}; run it as such with "
+                f"{PROGRAM} up --brokers {count}, or begin another board with --data DIR (nothing is taken over or removed)"
             )
 
 
@@ -88,7 +87,7 @@ def _check_no_copy(layout: Layout) -> None:
 
 
 def check_apache_kafka(layout: Layout) -> None:
-    """Check that the installation of Apache Kafka that migrated brokers need still exists."""
+    """If the board's brokers were switched from tinykraft to Apache Kafka, check that Kafka's installation still exists."""
     kafka = apache_kafka.chosen(layout.data)
     if kafka is not None:
         kafka.check(layout.data)
@@ -97,10 +96,10 @@ def check_apache_kafka(layout: Layout) -> None:
 def check_ports(layout: Layout) -> None:
     for port, owner in sorted(layout.ports().items()):
         if problem := port_problem(port):
-            other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
+            other_base = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
             raise CliError(
                 f"{owner} needs port {port}, which is not available: {problem}; "
-                f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
+                f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other_base}"
             )
 
 

@@ -1,8 +1,8 @@
 """Creates the token keys, database tables and Kafka topics before the services start. Each step is idempotent.
 
 "The history" is the topic that tells the producers (outbox relays) from when on each number of partitions applies, so that adding
-partitions moves no key; see `partitions`. A "classic queue" is a plain topic for periodic jobs, for clusters without share
-groups.
+partitions moves no key; see `partitions`. Periodic jobs are queued through Kafka's share groups (KIP-932); on a cluster without
+them, each service has a "classic queue" instead, which is a plain topic.
 """
 
 import base64
@@ -76,11 +76,11 @@ def create_topics(
             brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
             delay_seconds = 0 if is_stopped else partitions.NOTICE_SECONDS
             count = _settle_partitions(admin, bootstrap_servers, _replicas(brokers), check, warn, delay_seconds=delay_seconds)
-            wanted = _wanted_topics(brokers, classic_queues, count)
-            found = _describe(admin, [topic.topic for topic in wanted], check)
-            if missing := [topic for topic in wanted if topic.topic not in found]:
+            topics = _wanted_topics(brokers, classic_queues, count)
+            descriptions = _describe(admin, [topic.topic for topic in topics], check)
+            if missing := [topic for topic in topics if topic.topic not in descriptions]:
                 _create(admin, missing, check)
-                found = _describe(admin, [topic.topic for topic in wanted], check)
+                descriptions = _describe(admin, [topic.topic for topic in topics], check)
             history = [partitions.HISTORY_TOPIC] if count > PARTITIONS else []
             _check_retention(admin, bootstrap_servers, [*TOPICS, *history], check, warn)
             break
@@ -88,21 +88,21 @@ def create_topics(
             why = error.args[0].str()
     else:
         raise CliError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}")
-    events = [found[name] for name in TOPICS if name in found]
+    events = [descriptions[name] for name in TOPICS if name in descriptions]
     if count > partitions.configured():
         warn(f"the topics keep their {count} partitions, because {partitions.VARIABLE} can only raise the number")
     elif count > PARTITIONS:
         warn(f"each event topic has {count} partitions")
-    single = [topic.name for topic in events if any(len(partition.replicas) == 1 for partition in topic.partitions)]
-    if brokers > 1 and single:
+    unreplicated = [topic.name for topic in events if any(len(partition.replicas) == 1 for partition in topic.partitions)]
+    if brokers > 1 and unreplicated:
         warn(
-            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(single)}. One lost disk loses the "
-            "board's history; add replicas with kafka-reassign-partitions.sh"
+            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(unreplicated)}. One lost disk loses "
+            "the board's history; add replicas with kafka-reassign-partitions.sh"
         )
 
 
 def _replicas(brokers: int) -> int:
-    """Return the replication factor: 3, as Apache Kafka defaults to 1; or -1 (the default) while fewer brokers are up."""
+    """Return the replication factor: 3 (Apache Kafka's default is only 1), or with fewer brokers -1, the broker's default."""
     return REPLICAS if brokers >= REPLICAS else -1
 
 
@@ -117,21 +117,22 @@ def _wanted_topics(brokers: int, queues: Sequence[str] | None = None, count: int
 
 def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, TopicDescription]:
     """Describe the topics that exist. Raises CliError if the board may not use one, and KafkaException for any other error."""
-    found = {}
+    descriptions = {}
     for name, future in admin.describe_topics(TopicCollection(names), request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
-            found[name] = _wait(future, check)
+            descriptions[name] = _wait(future, check)
         except KafkaException as error:
             if error.args[0].code() in _FORBIDDEN:
                 raise CliError(f"the board may not use the topic {name}; grant it DESCRIBE, READ and WRITE") from error
             if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
                 raise
-    return found
+    return descriptions
 
 
 def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
     """Create the topics. Raises CliError if the board may not, and KafkaException for any other error."""
-    futures, forbidden = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS), []
+    futures = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS)
+    forbidden = []
     for topic in topics:
         try:
             _wait(futures[topic.topic], check)
@@ -146,9 +147,9 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
         raise CliError("\n    ".join([remedy, *forbidden]))
 
 
-def _partition_count(found: Mapping[str, TopicDescription], bootstrap_servers: str) -> int:
+def _partition_count(descriptions: Mapping[str, TopicDescription], bootstrap_servers: str) -> int:
     """Return how many partitions the event topics should have. Raises CliError if one has fewer than any board."""
-    counts = {name: len(found[name].partitions) for name in TOPICS if name in found}
+    counts = {name: len(descriptions[name].partitions) for name in TOPICS if name in descriptions}
     for name, count in counts.items():
         if count < PARTITIONS:
             raise CliError(
@@ -183,29 +184,30 @@ def _settle_partitions(
     The relays use new partitions only when the history names them, so an interrupted call does no harm, and the next finishes it.
     Raises CliError if the history is lost.
     """
-    found = _describe(admin, list(TOPICS), check)
-    count, counts = _partition_count(found, bootstrap_servers), {name: len(topic.partitions) for name, topic in found.items()}
-    # This listing leaves out forbidden topics, so a board with the default number needs no right to the history.
-    is_listed = partitions.HISTORY_TOPIC in admin.list_topics(timeout=REQUEST_TIMEOUT_SECONDS).topics
-    history = partitions.read(bootstrap_servers) if is_listed else partitions.History()
+    descriptions = _describe(admin, list(TOPICS), check)
+    count = _partition_count(descriptions, bootstrap_servers)
+    counts = {name: len(topic.partitions) for name, topic in descriptions.items()}
+    # Unlike describing, listing does not fail on a forbidden topic, so a board with the default number needs no ACL for it.
+    has_history_topic = partitions.HISTORY_TOPIC in admin.list_topics(timeout=REQUEST_TIMEOUT_SECONDS).topics
+    history = partitions.read(bootstrap_servers) if has_history_topic else partitions.History()
     if not history.explains(counts.values()):
         periods = _recover_history(bootstrap_servers, counts, warn)
-    else:
+    else:  # A history that has lost its beginning passes only with the default number, so one period restores it.
         periods = () if history.has_beginning else (partitions.Period(0, PARTITIONS),)
-    if not is_listed and count > PARTITIONS:
+    if not has_history_topic and count > PARTITIONS:
         _create(admin, [NewTopic(partitions.HISTORY_TOPIC, 1, replicas, config=dict(RETENTION_SETTINGS))], check)
-    # The first period begins at 0, and so replaces all earlier records. The relays wait for the last period.
+    # Rewrite a damaged history. Its first period starts at time 0, which makes readers discard all earlier records.
     for period in periods:
         partitions.append(bootstrap_servers, period._asdict())
-    recorded = periods[-1].partitions if periods else history.recorded
-    count = max(count, recorded)
-    if count > recorded:
+    recorded_count = periods[-1].partitions if periods else history.recorded
+    count = max(count, recorded_count)
+    if count > recorded_count:  # Announce first: topics with more partitions than announced would look like a lost history.
         partitions.announce(bootstrap_servers, count)
-    if smaller := [name for name in counts if counts[name] < count]:
-        _raise_partitions(admin, bootstrap_servers, smaller, count, check)
-    if count > recorded:
+    if small_topics := [name for name in counts if counts[name] < count]:
+        _raise_partitions(admin, bootstrap_servers, small_topics, count, check)
+    if count > recorded_count:
         # Without existing topics no key has a partition yet, so the number applies to all ids (None), even those of a backup.
-        partitions.record(bootstrap_servers, count, delay_seconds if found else None)
+        partitions.record(bootstrap_servers, count, delay_seconds if descriptions else None)
     return count
 
 
@@ -214,7 +216,7 @@ def _recover_history(
 ) -> tuple[partitions.Period, ...]:
     """Return the periods that fit the events. Raises CliError if there are events and the operator has not asked for that."""
     ranges = partition_recovery.offsets(bootstrap_servers, counts)
-    has_records = any(offsets.stop for offsets in ranges.values())
+    has_records = any(offsets.stop for offsets in ranges.values())  # An end offset of 0 means an unused partition.
     if has_records and not partitions.is_recovery_wanted():
         raise CliError(partitions.LOST)
     best = partition_recovery.reconstruct(partition_recovery.placed_keys(bootstrap_servers, ranges), counts)
@@ -231,16 +233,16 @@ def _check_retention(
     resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
     for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
-            found = _wait(future, check)
+            config = _wait(future, check)
         except KafkaException as error:
             if error.args[0].code() not in _FORBIDDEN:
                 raise
             warn(f"warning: the board may not read the settings of {resource.name}; make sure that it has retention.ms=-1")
             continue
         for name, value in RETENTION_SETTINGS.items():
-            if found[name].value != value:
+            if config[name].value != value:
                 raise CliError(
-                    f"{resource.name} on the broker at {bootstrap_servers} has {name}={found[name].value} and loses old events, "
+                    f"{resource.name} on the broker at {bootstrap_servers} has {name}={config[name].value} and loses old events, "
                     f"but the board's pages are built from all of them. Fix it with\n    kafka-configs.sh --bootstrap-server "
                     f"{bootstrap_servers} --alter --entity-type topics --entity-name {resource.name} --add-config {name}={value}"
                 )
@@ -259,10 +261,10 @@ def check_cluster(layout: Layout) -> None:
     path = layout.data / CLUSTER_FILE
     if not path.exists() or layout.republish_marker.exists():
         path.write_text(cluster_id + "\n")
-    known = path.read_text().strip()
-    if known != cluster_id:
+    stored_id = path.read_text().strip()
+    if stored_id != cluster_id:
         raise CliError(
-            f"the data in {layout.data} belongs to the cluster {known}, the broker at {layout.bootstrap_servers} is of the "
+            f"the data in {layout.data} belongs to the cluster {stored_id}, the broker at {layout.bootstrap_servers} is of the "
             f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
             f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
         )
@@ -314,5 +316,5 @@ def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *
                 process.wait()
         if process.returncode != 0:
             output.seek(0)
-            words = output.read().decode(errors="replace").strip().splitlines()
-            raise CliError("\n    ".join([f"{what} failed:", *words[-LOG_TAIL_LINES:]]))
+            lines = output.read().decode(errors="replace").strip().splitlines()
+            raise CliError("\n    ".join([f"{what} failed:", *lines[-LOG_TAIL_LINES:]]))

@@ -4,6 +4,7 @@ It has one thread. Signals set a flag, and the main loop reaps children, restart
 every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
 Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. A drill is a failure experiment
 in another process; it may "hold" a child, which is then not restarted. `Membership` is the stored list of brokers.
+`Forks` runs fork servers, which import modules once and then fork the children, so that these share memory.
 """
 
 import contextlib
@@ -84,10 +85,10 @@ class Supervisor:
         check_brokers(self.layout)
         check_apache_kafka(self.layout)
         purge_seconds = interval_seconds()
-        held = take_lock(self.layout)
+        directory_lock = take_lock(self.layout)
         try:
             drill_lock.end(self.layout)  # A drill may have outlived an earlier supervisor.
-            drill_lock.restore_dead(self.layout)
+            drill_lock.restore_dead(self.layout)  # Undoes the changes that a killed drill has left.
             self._start()
             gc.collect()  # This frees Kafka clients, with their threads, that an exception has kept alive.
             with (
@@ -104,7 +105,7 @@ class Supervisor:
                     self._tick()
                     remover.tick(self._membership)
                     purges.tick()
-                    self._security.tick()
+                    self._security.tick()  # Renews TLS certificates.
                     control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
         except Stopped:
             self.say("stopping")
@@ -115,14 +116,15 @@ class Supervisor:
             for path in (self.layout.state_file, self.layout.state_file.with_suffix(".tmp")):
                 with contextlib.suppress(OSError):
                     path.unlink()
-            held.release()
+            directory_lock.release()
 
     def _request_stop(self, number: int, frame: object) -> None:
         self._stop_requested = True
 
     def _start(self) -> None:
+        """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self.layout)
-        self._security.prepare()
+        self._security.prepare()  # Writes the secrets of a secured board.
         prepare.name_cluster(self.layout)
         quorum_addresses.before_start(self.layout)
         self._membership = self.layout.membership
@@ -176,15 +178,15 @@ class Supervisor:
                 return
             specs = self.layout.processes()
         except CliError:
-            return  # the processes stay as they are while the file is damaged, which every command reports
+            return  # The membership file is damaged, so keep the current processes. Other commands report the damage.
         self._membership = membership
-        known = {child.spec.name: child for child in self.children}
-        self.children = [known.pop(spec.name) if spec.name in known else self._child(spec) for spec in specs]
+        old_children = {child.spec.name: child for child in self.children}
+        self.children = [old_children.pop(spec.name) if spec.name in old_children else self._child(spec) for spec in specs]
         for child in self.children:
-            if child.state.status == "waiting":
+            if child.state.status == "waiting":  # It has never been started.
                 self.say(f"starting {child.spec.name}")
                 child.restart_at = time.monotonic()
-        for child in known.values():
+        for child in old_children.values():  # Only the removed children are left here.
             self.say(f"stopping {child.spec.name}")
             child.signal(signal.SIGTERM)
             self._wait_ended(child, time.monotonic() + STOP_TIMEOUT_SECONDS)
@@ -192,24 +194,24 @@ class Supervisor:
         self._save()
 
     def _create_topics(self) -> None:
-        """Create the topics. Only an external cluster may lack share groups, and then needs classic queues for the jobs."""
+        """Create the topics. Only an external cluster may lack share groups, and then queues jobs in plain topics."""
         servers = self.layout.bootstrap_servers
         self.say(f"creating topics on {servers}")
-        classic = queues.classic_topics(servers) if self.layout.external_broker else []
-        prepare.create_topics(servers, self.raise_if_stopped, self.say, classic, is_stopped=True)
+        queue_topics = queues.classic_topics(servers) if self.layout.external_broker else []
+        prepare.create_topics(servers, self.raise_if_stopped, self.say, queue_topics, is_stopped=True)
         self._security.admit(self.raise_if_stopped)  # Rights on the new topics could not be checked before they existed.
-        if classic:
+        if queue_topics:
             self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""
         for _ in attempts(READY_TIMEOUT_SECONDS, POLL_SECONDS):
-            if not (waiting := [child for child in self.children if child.state.status not in ("waiting", "ready")]):
+            if not (unready := [child for child in self.children if child.state.status not in ("waiting", "ready")]):
                 return
             self.raise_if_stopped()
             self._reap(starting=True)
             self._note_ready()
-        raise CliError(f"{waiting[0].spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(waiting[0])}")
+        raise CliError(f"{unready[0].spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(unready[0])}")
 
     def _tick(self) -> None:
         self.raise_if_stopped()
@@ -239,20 +241,20 @@ class Supervisor:
         return became_ready
 
     def _reap(self, *, starting: bool) -> None:
-        """Notice dead children, and restart those whose back-off has passed and that no drill holds."""
+        """Notice dead children, and restart those that are due and not held by a drill. `starting`: the board is not up yet."""
         now = time.monotonic()
         for child in self.children:
             if child.restart_at is None:
-                how = child.end_of()
-                if how is None:
+                cause = child.end_of()
+                if cause is None:
                     continue
                 if self._is_held(child):
-                    self._hold(child, how, now)
+                    self._hold(child, cause, now)
                 else:
-                    self._died(child, how, now, starting=starting)
+                    self._died(child, cause, now, starting=starting)
             elif now >= child.restart_at and not self._is_held(child):
                 # Its command may have changed: a broker can migrate to Apache Kafka, and brokers come and go.
-                with contextlib.suppress(CliError):  # with a damaged file it keeps the command that it had
+                with contextlib.suppress(CliError):  # If a settings file is damaged, the old command is kept.
                     child.spec = next((spec for spec in self.layout.processes() if spec.name == child.spec.name), child.spec)
                 try:
                     self._start_child(child)
@@ -264,30 +266,31 @@ class Supervisor:
         """Return whether a drill keeps the child stopped. Ask after the exit: a drill writes its journal before it kills."""
         return child.spec.name in journal.held(self.layout.drill_journal)
 
-    def _hold(self, child: Child, how: str, now: float) -> None:
+    def _hold(self, child: Child, cause: str, now: float) -> None:
         """Record that a drill has ended the child, which restarts as soon as the drill releases it."""
         child.restart_at, child.backoff_seconds = now, 0.0
         child.state.status, child.state.pid = "held", None
         self._save()  # Saved before the message, because whoever reads the message checks the state file next.
-        self.say(f"{child.spec.name} ended ({how}); a drill keeps it stopped")
+        self.say(f"{child.spec.name} ended ({cause}); a drill keeps it stopped")
 
-    def _died(self, child: Child, how: str, now: float, *, starting: bool) -> None:
+    def _died(self, child: Child, cause: str, now: float, *, starting: bool) -> None:
+        """Schedule a restart with exponential back-off. While the board is starting, raise CliError if retries cannot help."""
         if child.state.status != "ready":
             child.failed_starts += 1
-        if starting and (child.failed_starts >= FAILED_STARTS_MAX or child.refused):
-            raise CliError(f"{child.spec.name} does not start ({how}); {_tail(child)}")
+        if starting and (child.failed_starts >= FAILED_STARTS_MAX or child.refused):  # `refused`: a setting is invalid.
+            raise CliError(f"{child.spec.name} does not start ({cause}); {_tail(child)}")
         was_healthy = child.backoff_seconds == 0 or now - child.started_at > HEALTHY_SECONDS
         child.backoff_seconds = BACKOFF_FIRST_SECONDS if was_healthy else min(child.backoff_seconds * 2, BACKOFF_MAX_SECONDS)
         child.restart_at = now + child.backoff_seconds
         child.state.status, child.state.pid = "restarting", None
         child.state.restarts += 1
-        self.say(f"{child.spec.name} died ({how}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
+        self.say(f"{child.spec.name} died ({cause}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
         if child.failed_starts == FAILED_STARTS_MAX:
             self.say(f"{child.spec.name} keeps dying at start; retrying; {_tail(child)}")
         self._save()
 
     def _stop_all(self) -> None:
-        """Send SIGTERM, newest first; kill and name children that do not end in time. Never raises."""
+        """Send SIGTERM, later stages first; kill and report children that do not end in time. Never raises."""
         self._forks.close()
         self.state.phase = "stopping"
         self._save()

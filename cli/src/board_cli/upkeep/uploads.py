@@ -1,8 +1,8 @@
 """Checks, dumps and loads the uploaded files for `board up`, backup and restore, through the web service's `manage.py uploads`.
 
-`bucket` is an S3 URL, or empty for the data directory; `uploads_record` stores which one the board uses. `databases.Database` is
-the handle on that subprocess. A file travels as a JSON line `[name, size]` and its bytes, and a line `null` ends the list. Every
-function raises CliError with that command's message if it fails.
+`bucket` is an S3 URL, or empty for the data directory; `uploads_record` stores which one the board uses. `databases.Database`
+wraps any manage.py subprocess. A file travels as a JSON line `[name, size]` and its bytes, and a line `null` ends the list.
+Every function raises CliError with that command's message if it fails.
 """
 
 import json
@@ -21,7 +21,7 @@ NAMES_SHOWN_MAX = 10
 LOSS_REMEDY = "put them back from an earlier backup, or give those pictures up with the command verify --forget-lost-files"
 
 
-def bucket_of(layout: Layout) -> str:
+def bucket_of(layout: Layout) -> str:  # `bucket_of_shell` reads the environment variable BOARD_UPLOADS.
     return uploads_record.bucket_of_shell() if containers.is_inside() else uploads_record.read(layout.data).bucket
 
 
@@ -38,7 +38,7 @@ def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.
 def check(layout: Layout, bucket: str, *, if_used: str = "") -> None:
     """Check that the bucket works. If `if_used` is given, the bucket must be empty, and that text is the error's advice."""
     with started(layout, bucket, "check") as process:
-        if json.loads(process.line()) and if_used:
+        if json.loads(process.line()) and if_used:  # The line says whether the bucket has pictures.
             raise CliError(
                 f"{bucket} has pictures already, and two boards there would delete each other's. Nothing was changed; "
                 f"choose another prefix, or if no other board uses this one, {if_used}"
@@ -46,7 +46,7 @@ def check(layout: Layout, bucket: str, *, if_used: str = "") -> None:
 
 
 def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
-    """Check the bucket of `board up` and record it. Refuse one that would leave files behind, or that another board uses."""
+    """Check and record the bucket for `board up`. Refuse a new one if the board has files elsewhere, or another board uses it."""
     record = uploads_record.read(layout.data)
     bucket = uploads_record.bucket_of_shell() or record.bucket
     if record.moving:  # The source and destination of an unfinished `move-uploads`.
@@ -58,19 +58,20 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
             f"{layout.data} is a copy of {original}, and each would delete the other's files in "
             f"{record.bucket}; give it its own with {PROGRAM} move-uploads directory --keep --data {layout.data}"
         )
-    is_new, move = bucket != record.bucket, f"{PROGRAM} move-uploads {bucket}"
+    is_new = bucket != record.bucket
+    move_command = f"{PROGRAM} move-uploads {bucket}"
     try:
         # A default `Layout` is used, because a secured one needs secrets that do not exist before the first start.
-        check(Layout(layout.data), bucket, if_used=f"run {move} --reuse-bucket" if is_new else "")
+        check(Layout(layout.data), bucket, if_used=f"run {move_command} --reuse-bucket" if is_new else "")
     except CliError as error:
-        if is_new or "does not answer" not in str(error):
+        if is_new or "does not answer" not in str(error):  # Only an outage of the recorded bucket lets the board start.
             raise
         warn(f"{error}. Pictures and exports are unavailable until it does")
         return
     if is_new and (record.bucket or any(path.is_file() for path in (layout.data / UPLOADS).glob("pictures/*/*"))):
         raise CliError(
             f"BOARD_UPLOADS is {bucket}, but this board has its files in {uploads_record.location(layout.data, record.bucket)}; "
-            f"unset the variable, or run {move}"
+            f"unset the variable, or run {move_command}"
         )
     record.bucket, record.directory = bucket, str(layout.data)
     uploads_record.write(layout.data, record)
@@ -103,5 +104,5 @@ def load(loader: databases.Database, archive: Archive, advance: Callable[[int], 
 
 
 def describe_missing(names: list[str]) -> str:
-    more = ", and more that its manifest.json lists" if len(names) > NAMES_SHOWN_MAX else ""
-    return f"the backup lacks {len(names)} missing file{'s' * (len(names) > 1)}: {', '.join(names[:NAMES_SHOWN_MAX])}{more}"
+    suffix = ", and more that its manifest.json lists" if len(names) > NAMES_SHOWN_MAX else ""
+    return f"the backup lacks {len(names)} missing file{'s' * (len(names) > 1)}: {', '.join(names[:NAMES_SHOWN_MAX])}{suffix}"

@@ -1,7 +1,7 @@
 """The comparisons of `board verify`: ledger, read-view and popular lists against the owning services and the event log.
 
 The ledger is the load generator's record of its writes. read-view and popular are services with projections of the events.
-`origins` and `sources` are both the data of the owning services (article and comment), and `Board` is the REST client.
+`origins` is the data of the owning services (article and comment), and `Board` is the REST client.
 read-view's header X-Source says whether a response came from its projection or from the owning service.
 """
 
@@ -52,48 +52,49 @@ def compare_ledger(
 
     A write without a response may or may not have taken effect.
     """
-    last: dict[tuple[str, ...], Entry] = {}
-    doubtful: set[tuple[str, ...]] = set()
+    last_writes: dict[tuple[str, ...], Entry] = {}
+    uncertain_subjects: set[tuple[str, ...]] = set()
     for entry in ledger:
         subject = _subject(entry)
         # A write without a response may still be in flight when the next is sent, so its subject stays uncertain.
         if entry.certain:
-            last[subject] = entry
+            last_writes[subject] = entry
         else:
-            doubtful.add(subject)
-    gone = {subject[1] for subject in doubtful if subject[0] == "article"} | origins.deleted  # Articles that may be deleted.
-    removals = Removals.read(board) if last else Removals()
-    for subject, entry in progress.track(list(last.items()), description="checking the ledger"):
-        if removals.cover(entry) or (subject in doubtful and entry.operation not in ("create", "update")):
-            continue
-        _check_promise(board, entry, origins, differences, doubtful=subject in doubtful, article_gone=entry.article_id in gone)
+            uncertain_subjects.add(subject)
+    maybe_deleted_ids = {article_id for kind, article_id, *_ in uncertain_subjects if kind == "article"} | origins.deleted
+    removals = Removals.read(board) if last_writes else Removals()
+    for subject, entry in progress.track(list(last_writes.items()), description="checking the ledger"):
+        doubtful = subject in uncertain_subjects
+        if removals.cover(entry) or (doubtful and entry.operation not in ("create", "update")):
+            continue  # Staff or an unanswered write may have undone it. An article's version can still be checked: it only grows.
+        _check_write(board, entry, origins, differences, doubtful=doubtful, article_gone=entry.article_id in maybe_deleted_ids)
 
 
 def _subject(entry: Entry) -> tuple[str, ...]:
-    if entry.user_id:
+    if entry.user_id:  # Only likes and unlikes have this field.
         return ("like", entry.article_id, entry.user_id)
     if entry.comment_id:
         return ("comment", entry.article_id, entry.comment_id)
     return ("article", entry.article_id)
 
 
-def _check_promise(
-    board: Board, entry: Entry, sources: SourceData, differences: Differences, *, doubtful: bool, article_gone: bool
+def _check_write(
+    board: Board, entry: Entry, origins: SourceData, differences: Differences, *, doubtful: bool, article_gone: bool
 ) -> None:
     """Check that the last acknowledged write of an article, like or comment is in effect. `doubtful`: another was unanswered."""
     article_id, name = entry.article_id, f"article {entry.article_id}"
     if entry.operation == "delete":
-        differences.expect(f"{name} was deleted, origin still has it", False, article_id in sources.articles)
+        differences.expect(f"{name} was deleted, origin still has it", False, article_id in origins.articles)
     elif entry.operation in ("create", "update"):
-        if article_id in sources.hidden or (doubtful and article_id in sources.deleted):
+        if article_id in origins.hidden or (doubtful and article_id in origins.deleted):
             return
-        version = int(sources.articles.get(article_id, {}).get("version", 0))
+        version = int(origins.articles.get(article_id, {}).get("version", 0))
         differences.expect(f"{name} has at least version {entry.version} at its origin", True, version >= entry.version)
     elif entry.operation in ("like", "unlike") and not article_gone:
         response = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
         liked = bool(response and response.json()["liked"])
         differences.expect(f"{name}, like of user {entry.user_id}", entry.operation == "like", liked)
-    elif entry.operation in ("comment", "uncomment") and article_id not in sources.deleted:
+    elif entry.operation in ("comment", "uncomment") and article_id not in origins.deleted:
         response = board.find("comment", f"comments/{entry.comment_id}")
         present = bool(response and not response.json().get("deleted", False))
         differences.expect(f"{name}, comment {entry.comment_id}", entry.operation == "comment", present)
@@ -102,72 +103,72 @@ def _check_promise(
 def compare_views(board: Board, origins: SourceData, log: LogView, differences: Differences, progress: Progress) -> None:
     """Check that read-view's projection and the newest counts in the log equal the data of the owning services."""
     task = progress.add_task("comparing the views", total=len(origins.articles))
-    # The lists come first, because they skip what the projection lacks, while a request by id would repair it.
-    unseen = dict.fromkeys(origins.articles)
+    # Compare the lists first: a request by id makes read-view fetch a missing article, which would hide the gap.
+    unlisted_ids = dict.fromkeys(origins.articles)
     for board_id, article_ids in origins.boards.items():
-        shown = []
+        listed_ids = []
         for response, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
             if EVICTED not in response.headers:
                 source = response.headers.get("X-Source")
                 differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", source)
             for view in views:
-                shown.append(view["id"])
-                if view["id"] in unseen:
-                    del unseen[view["id"]]
+                listed_ids.append(view["id"])
+                if view["id"] in unlisted_ids:
+                    del unlisted_ids[view["id"]]
                     _compare_view(origins, view, differences)
             progress.advance(task, len(views))
-        _compare_list(f"read-view, list of board {board_id}", article_ids, shown, differences)
+        _compare_list(f"read-view, list of board {board_id}", article_ids, listed_ids, differences)
         _compare_other_lists(board, origins, board_id, differences)
-    for article_id in list(unseen)[:UNLISTED_ASKED_MAX]:
-        found = board.find("read-view", f"articles/{article_id}")
-        source = found.headers.get("X-Source") if found is not None else None
+    for article_id in list(unlisted_ids)[:UNLISTED_ASKED_MAX]:
+        article_response = board.find("read-view", f"articles/{article_id}")
+        source = article_response.headers.get("X-Source") if article_response is not None else None
         differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
     for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_CACHED]):
         differences.expect(f"read-view, article {view['id']}, content", origins.articles[view["id"]]["content"], view["content"])
-    still_shown = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
+    leftovers = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
     for article_id in sorted(origins.deleted):
-        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, still_shown.get(article_id))
+        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, leftovers.get(article_id))
     _compare_log(origins, log, differences)
 
 
-def _compare_view(sources: SourceData, view: Json, differences: Differences) -> None:
+def _compare_view(origins: SourceData, view: Json, differences: Differences) -> None:
     """Compare one item of a short list, which has an excerpt in place of the content."""
     article_id = view["id"]
-    expected = {**sources.articles[article_id], "comment_count": sources.comment_counts[article_id]}
+    expected = {**origins.articles[article_id], "comment_count": origins.comment_counts[article_id]}
     content = expected.pop("content")
     is_right = excerpts.agrees(view["excerpt"], content)
+    # Several excerpts are valid. A valid one is compared with itself, and a wrong one is reported against the text's start.
     expected["excerpt"] = view["excerpt"] if is_right else " ".join(content[:EXCERPT_MIN].split())
     expected.pop("hidden_reason", None)  # read-view does not show hidden articles, nor the reasons for hiding them.
     for name, value in expected.items():
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
 
 
-def _compare_other_lists(board: Board, sources: SourceData, board_id: str, differences: Differences) -> None:
+def _compare_other_lists(board: Board, origins: SourceData, board_id: str, differences: Differences) -> None:
     """Check that every other sort order has the same number of articles, and the same pinned ones."""
-    article_ids = sources.boards[board_id]
-    pinned = [article_id for article_id in article_ids if sources.articles[article_id]["pinned"]]
+    article_ids = origins.boards[board_id]
+    pinned = [article_id for article_id in article_ids if origins.articles[article_id]["pinned"]]
     for sort in OTHER_SORTS:
         response = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1")
         page, name = response.json(), f"read-view, list of board {board_id} by {sort}"
-        # The number of evicted articles is cached, so it may be out of date.
-        if EVICTED not in response.headers:
+        if EVICTED not in response.headers:  # After an eviction, the total includes a cached count that may be out of date.
             differences.expect(f"{name}, total", len(article_ids), page["total"])
         differences.expect(f"{name}, pinned", pinned, [view["id"] for view in page["pinned"]])
 
 
 def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
     """Compare two lists of ids. They may be long, so only a few ids from the first difference on are reported."""
-    same = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
-    named = slice(same, same + IDS_NAMED_MAX)
-    differences.expect(f"{what}, from place {same + 1} on", expected[named], shown[named])
+    common_length = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
+    window = slice(common_length, common_length + IDS_NAMED_MAX)
+    differences.expect(f"{what}, from place {common_length + 1} on", expected[window], shown[window])
 
 
-def _compare_log(sources: SourceData, log: LogView, differences: Differences) -> None:
-    for article_id, article in sources.articles.items():
-        logged, name = log.articles.get(article_id), f"log, article {article_id}"
-        differences.expect(f"{name}, version", article["version"], logged.version if logged else None)
-        differences.expect(f"{name}, like_count", sources.like_counts[article_id], logged.likes.count if logged else 0)
-        differences.expect(f"{name}, comment_count", sources.comment_counts[article_id], logged.comments.count if logged else 0)
+def _compare_log(origins: SourceData, log: LogView, differences: Differences) -> None:
+    for article_id, article in origins.articles.items():
+        state, name = log.articles.get(article_id), f"log, article {article_id}"
+        differences.expect(f"{name}, version", article["version"], state.version if state else None)
+        differences.expect(f"{name}, like_count", origins.like_counts[article_id], state.likes.count if state else 0)
+        differences.expect(f"{name}, comment_count", origins.comment_counts[article_id], state.comments.count if state else 0)
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:
@@ -176,11 +177,11 @@ def compare_popular(board: Board, log: LogView, differences: Differences) -> Non
     for days_ago in range(POPULAR_DAYS):
         day = today - timedelta(days=days_ago)
         items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
-        shown = [(item["article_id"], item["score"]) for item in items]
-        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), shown)
+        scores = [(item["article_id"], item["score"]) for item in items]
+        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), scores)
         for rank, item in enumerate(items, start=1):
             article = log.articles.get(item["article_id"])
-            if article is None:  # the list itself differs
+            if article is None:  # The comparison of the whole list has already reported this item.
                 continue
             likes, comments, views = article.first_day_counts()
             expected = (

@@ -15,34 +15,35 @@ BEGAN, ENDED, INCOMPLETE = MARKS = ("log.republish-began", "log.republish-ended"
 
 @dataclass
 class Completeness:
-    """The marks of one partition, whose log begins at `start`. Times are RFC 3339 in UTC, so they compare as texts."""
+    """The marker events of one partition, whose log begins at `start`. Times are RFC 3339 in UTC, so they compare as texts."""
 
     topic: str
     start: int
     # Maps source and run to the start time of a republish, and to the complaint that was open then.
-    _begun: dict[tuple[str, str], tuple[str, dict[str, Any] | None]] = field(default_factory=dict)
+    _runs: dict[tuple[str, str], tuple[str, dict[str, Any] | None]] = field(default_factory=dict)
     # By source: when its last complete republish began, and the complaint that no republish has resolved.
-    _whole: dict[str, str] = field(default_factory=dict)
+    _republished_at: dict[str, str] = field(default_factory=dict)
     _complaints: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def take(self, mark: dict[str, Any]) -> None:
         """Apply the next mark of the partition. Raises KeyError or TypeError if the mark is malformed."""
         source, time = str(mark["source"]), str(mark["time"])
         if mark["type"] == INCOMPLETE:
-            if time > self._whole.get(source, ""):
+            if time > self._republished_at.get(source, ""):  # A complaint older than the last republish is already resolved.
                 self._complaints[source] = {"time": time, "reason": mark["data"]["reason"]}
         elif mark["type"] == BEGAN:
-            self._begun[source, mark["data"]["run"]] = time, self._complaints.get(source)
-        elif (source, mark["data"]["run"]) in self._begun:  # ENDED, with its BEGAN still in the log.
-            self._whole[source], answered = self._begun[source, mark["data"]["run"]]
+            self._runs[source, mark["data"]["run"]] = time, self._complaints.get(source)
+        elif (source, mark["data"]["run"]) in self._runs:  # ENDED, with its BEGAN still in the log.
+            began_at, earlier_complaint = self._runs[source, mark["data"]["run"]]
+            self._republished_at[source] = began_at
             complaint = self._complaints.get(source)
             # A republish resolves a complaint that came before its start, either in the log or by the clock.
-            if complaint is not None and (complaint is answered or complaint["time"] <= self._whole[source]):
+            if complaint is not None and (complaint is earlier_complaint or complaint["time"] <= began_at):
                 del self._complaints[source]
 
     def lack(self) -> str | None:
         """Return why the partition is incomplete, or None if it is complete."""
-        for source, complaint in self._complaints.items():
+        for source, complaint in self._complaints.items():  # Only the first is reported.
             return f"does not have the state of {source}: {complaint['reason']}"
-        missing = [source for source in SOURCES.get(self.topic, ()) if source not in self._whole]
+        missing = [source for source in SOURCES.get(self.topic, ()) if source not in self._republished_at]
         return f"begins at offset {self.start}, without the state of {' and '.join(missing)}" if self.start and missing else None

@@ -22,7 +22,6 @@ BATCH = 1000
 BATCH_SECONDS = 0.1  # consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
 ZONE = ZoneInfo(os.environ.get("BOARD_ZONE", "Asia/Seoul"))
 
-
 # After these events an article is in no list; a newer article.updated restores a hidden one.
 GONE_TYPES = ("article.deleted", "article.hidden")
 ARTICLE_TYPES = ("article.created", "article.updated", *GONE_TYPES)
@@ -65,7 +64,7 @@ class LogArticle:
         return likes, comments, views
 
     def score(self) -> int:
-        """Return the rank score of the popular service, from the counts of the article's first day."""
+        """Return the score by which the list of popular articles ranks it, from the counts of the article's first day."""
         likes, comments, views = self.first_day_counts()
         return likes * 3 + comments * 2 + views
 
@@ -87,11 +86,11 @@ class LogView:
 
     def lacks(self) -> list[str]:
         """Describe each partition that does not have the whole state."""
-        found = ((topic, number, marks.lack()) for (topic, number), marks in self.partitions.items())
-        return [f"log, {topic}-{number} {lack}; run `{PROGRAM} republish`" for topic, number, lack in found if lack]
+        gaps = ((topic, number, completeness.lack()) for (topic, number), completeness in self.partitions.items())
+        return [f"log, {topic}-{number} {lack}; run `{PROGRAM} republish`" for topic, number, lack in gaps if lack]
 
     def add(self, value: bytes | None, partition: tuple[str, int] | None = None) -> None:
-        """Apply one record. Other event types are ignored; an invalid event is a dead letter and counted."""
+        """Apply one record. Unknown event types are ignored, and a malformed event only counts as `unreadable`."""
         self.events += 1
         try:
             event = json.loads(value or b"")
@@ -107,24 +106,25 @@ class LogView:
         kind = event["type"]
         if kind not in ARTICLE_TYPES + LIKE_TYPES + COMMENT_TYPES + VIEW_TYPES:
             return
-        # Parse everything before changing anything.
-        data, day, version, subject = event["data"], _day(event["time"]), int(event["aggregateversion"]), str(event["subject"])
+        # Parse everything first, so that a malformed event changes nothing. Events carry running totals, not increments.
+        data, day = event["data"], _day(event["time"])
+        version, article_id = int(event["aggregateversion"]), str(event["subject"])
         if kind in LIKE_TYPES:
             count = int(data["like_count"])
-            article = self._article(subject)
+            article = self._article(article_id)
             article.likes.take_newer(version, count)
             article.likes_by_day.setdefault(day, Count()).take_newer(version, count)
         elif kind in COMMENT_TYPES:
             count = int(data["comment_count"])
-            article = self._article(subject)
+            article = self._article(article_id)
             article.comments.take_newer(version, count)
             article.comments_by_day.setdefault(day, Count()).take_newer(version, count)
         elif kind in VIEW_TYPES:
             count = int(data["view_count"])
-            self._article(subject).views_by_day.setdefault(day, Count()).take_newer(version, count)
+            self._article(article_id).views_by_day.setdefault(day, Count()).take_newer(version, count)
         else:
             board_id, title, created_day = data["board_id"], data.get("title", ""), _day(data["created_at"])
-            article = self._article(subject)
+            article = self._article(article_id)
             if version > article.version:
                 article.version, article.board_id, article.title, article.created_day = version, board_id, title, created_day
                 article.deleted = kind in GONE_TYPES
@@ -134,8 +134,8 @@ class LogView:
 
     def popular(self, day: date, size: int) -> list[tuple[str, int]]:
         """Return the article ids and scores of the day's list, best first. In a tie the newer id comes first."""
-        scored = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
-        return [(str(article_id), score) for score, article_id in sorted(scored, reverse=True) if score > 0][:size]
+        scores = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
+        return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]
 
 
 def _day(time: str) -> date:
@@ -162,7 +162,7 @@ def read_log(bootstrap_servers: str) -> LogView:
         progress_at = time.monotonic()
         while ends:
             for message in consumer.consume(BATCH, timeout=BATCH_SECONDS):
-                _apply(view, message, ends)
+                _read_message(view, message, ends)
                 progress_at = time.monotonic()
             if time.monotonic() - progress_at > TIMEOUT_SECONDS:
                 raise CliError(f"the log could not be read to its end; still missing: {sorted(ends)}")
@@ -173,7 +173,8 @@ def read_log(bootstrap_servers: str) -> LogView:
     return view
 
 
-def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) -> None:
+def _read_message(view: LogView, message: Message, ends: dict[tuple[str, int], int]) -> None:
+    """Add a record to the view, and remove its partition from `ends` once that is read to its end."""
     error, value = message.error(), message.value()
     topic, partition, offset = message.topic(), message.partition(), message.offset()
     if error is not None and error.code() != KafkaError._PARTITION_EOF:
@@ -181,5 +182,6 @@ def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) ->
     assert topic is not None and partition is not None and offset is not None
     if error is None:
         view.add(value, (topic, partition))
-    if (offset + 1 if error is None else offset) >= ends.get((topic, partition), 0):  # An EOF event has the next offset.
+    next_offset = offset + 1 if error is None else offset  # An EOF event already has the next offset.
+    if next_offset >= ends.get((topic, partition), 0):
         ends.pop((topic, partition), None)

@@ -2,9 +2,9 @@
 
 A cause is a post or comment (a `Text`) or a moderation decision. `Causes` has them as read from the log: `left` are the deleted
 accounts, and a text's `beginning` is its title or first words, or None once it is deleted or hidden.
-Some notifications are allowed but not required: for `@name` in code or with a Korean particle, which the service may take for a
-mention; for decisions and comments that a purge has erased from the log; and for follows and staff notices, which have no events.
-These too must be the only one for their cause, and have the right text.
+Some notifications are allowed but not required: for `@name` in code or with a Korean suffix attached, which the service may take
+for a mention; for decisions and comments that a purge has erased from the log; and for follows and staff notices, which have no
+events. These too must be the only one for their cause, and have the right text.
 """
 
 import re
@@ -20,8 +20,8 @@ from board_cli.verify.compare import Differences
 RETENTION = timedelta(days=89)  # One day less than the service keeps notifications.
 MENTIONS_MAX = 10  # The mentions in a text with more `@` than this are not required.
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")  # Moderation actions whose subject is a user, not one text.
-_PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
-_MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")
+_PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")  # `@name` as a whole word.
+_MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")  # Markdown's backticks, fences, indentation and quotation mark.
 Cause = tuple[str, ...]  # The key of a text, or "decision" followed by its action, subject and time.
 
 
@@ -34,25 +34,24 @@ def people_in(causes: Causes) -> list[str]:
 def compare_notifications(
     causes: Causes, people: Iterable[str], notifications_of: Callable[[str], Iterable[Json]], differences: Differences
 ) -> None:
-    demanded: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
-    for person, cause in (*_of_texts(causes), *_of_decisions(causes)):
-        demanded[person][cause] += 1
+    required_counts: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
+    for person, cause in (*_required_by_texts(causes), *_required_by_decisions(causes)):
+        required_counts[person][cause] += 1
     for person in people:
-        found = Counter[Cause]()
+        actual_counts = Counter[Cause]()
         for item in notifications_of(person):
-            found[_cause(item)] += 1
+            actual_counts[_cause(item)] += 1
             _compare_item(causes, person, item, differences)
-        for cause in sorted(found.keys() | demanded[person].keys()):  # `or 1` below allows one that is not required.
-            differences.expect(
-                f"notification, user {person}, how many of {' '.join(cause)}", demanded[person][cause] or 1, found[cause]
-            )
+        for cause in sorted(actual_counts.keys() | required_counts[person].keys()):
+            count = required_counts[person][cause] or 1  # A notification that is not required may still exist once.
+            differences.expect(f"notification, user {person}, how many of {' '.join(cause)}", count, actual_counts[cause])
 
 
 def _cause(item: Json) -> Cause:
     if item["kind"] == "notice":
         return "notice", item["article_id"]
-    subject = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
-    return ("decision", item["action"], subject[1], item["created_at"]) if item["kind"] == "decision" else subject
+    kind, text_id = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
+    return ("decision", item["action"], text_id, item["created_at"]) if item["kind"] == "decision" else (kind, text_id)
 
 
 def _is_shown(causes: Causes, text: Text | None) -> bool:
@@ -66,10 +65,10 @@ def _writer(causes: Causes, key: Key) -> str | None:
     return causes.texts[key].writer_id if key in causes.texts else None
 
 
-def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
+def _required_by_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
     """Yield the user and cause of each required notification: for the post's writer, the parent's writer, and mentioned users."""
     oldest = datetime.now(UTC) - RETENTION
-    by_name = {name: (user_id, since) for user_id, (name, since) in causes.members.items()}
+    by_name = {name: (user_id, joined_at) for user_id, (name, joined_at) in causes.members.items()}
     # `@John Smith` need not mean the user John, so a name that is the first word of a longer name requires no notification.
     for first_word in [name.split()[0] for name in by_name if " " in name]:
         by_name.pop(first_word, None)
@@ -78,24 +77,23 @@ def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
             continue
         recipients = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
         if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content):
-            named = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
-            recipients |= {user_id for user_id, since in named if since <= text.created_at}
+            mentions = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
+            recipients |= {user_id for user_id, joined_at in mentions if joined_at <= text.created_at}
         yield from ((user_id, key) for user_id in recipients if user_id and user_id != text.writer_id)
 
 
-def _of_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
+def _required_by_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
     oldest = datetime.now(UTC) - RETENTION
     for decision in causes.decisions.values():
         is_about_all = decision["action"] in ABOUT_ALL_TEXTS
         writer_id = decision["subject_id"] if is_about_all else _writer(causes, (decision["kind"], decision["subject_id"]))
         if writer_id and writer_id != decision["staff_id"] and datetime.fromisoformat(decision["created_at"]) >= oldest:
-            yield (
-                writer_id,
-                ("decision", decision["action"], "" if is_about_all else decision["subject_id"], decision["created_at"]),
-            )
+            text_id = "" if is_about_all else decision["subject_id"]
+            yield writer_id, ("decision", decision["action"], text_id, decision["created_at"])
 
 
 def _compare_item(causes: Causes, person: str, item: Json, differences: Differences) -> None:
+    """Check one notification's title and excerpt, and that this user may have received it."""
     name = f"notification {item['id']} of user {person}"
     article = causes.texts.get(("article", item["article_id"]))
     text = causes.texts.get(("comment", item["comment_id"])) if item["comment_id"] else article
@@ -108,7 +106,7 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     if item["kind"] == "notice":
         differences.expect(f"{name}, its post can be read", True, article is not None and article.beginning is not None)
         return
-    if item["kind"] == "decision":
+    if item["kind"] == "decision":  # It must go to the text's writer. If the log does not name the writer, any user passes.
         differences.expect(f"{name}, the writer of its text", (text and text.writer_id) or person, person)
         return
     differences.expect(f"{name}, its text can be read", True, _is_shown(causes, text))
@@ -118,12 +116,14 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
 
 
 def _has_reason(causes: Causes, person: str, text: Text, kind: str) -> bool:
+    """Return whether the text justifies a notification of this kind for this user. Nobody is notified of their own text."""
     if person == text.writer_id:
         return False
     if kind in ("thread", "post"):  # "thread" is a comment in a followed thread, and "post" a post on a followed board.
-        return (text is causes.texts[("article", text.article_id)]) == (kind == "post")
+        is_post = text is causes.texts[("article", text.article_id)]
+        return is_post == (kind == "post")
     if kind == "mention":
         return person in causes.members and f"@{causes.members[person][0]}" in fold(text.content)
-    if kind == "reply":
+    if kind == "reply":  # The writer is None if the log no longer has the parent comment; then any user passes.
         return text.parent_id is not None and _writer(causes, ("comment", text.parent_id)) in (person, None)
     return _writer(causes, ("article", text.article_id)) == person

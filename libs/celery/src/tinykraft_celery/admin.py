@@ -116,15 +116,15 @@ class Queue:
         It is safe to repeat, and raises the size limits of existing topics. `priorities` adds a topic for each priority level.
         """
         self._cluster.persist(partial(require_share_groups, self._cluster))
-        for topic in self.topics.always:
+        for topic in self.topics.always:  # Level 0, delayed and dead.
             create_topic(self._cluster, topic)
         for level, topic in self.topics.waiting.items():
             if level == 0:
                 self._cluster.persist(partial(prepare_group, self._cluster, topic))
             elif priorities or level == DUE:
                 self._create_level(topic, is_optional=level == DUE)
-            else:
-                with suppress(NotAllowed):  # a user who creates no priorities need not be allowed to see them
+            else:  # A level that was not asked for is not created, but if it exists its size limit is raised.
+                with suppress(NotAllowed):  # A user without priorities may lack the ACL for their topics.
                     if self._cluster.persist(partial(self._cluster.find, topic)):
                         create_topic(self._cluster, topic)
 
@@ -137,7 +137,7 @@ class Queue:
     def _create_level(self, topic: Topic, is_optional: bool) -> None:
         try:
             # Check the rights on the group first: workers use any topic that exists, and an unconfigured group would skip tasks.
-            self._cluster.persist(partial(self._describe_group, topic))
+            self._cluster.persist(partial(self._check_group_access, topic))
             create_topic(self._cluster, topic)
             self._cluster.persist(partial(prepare_group, self._cluster, topic))
         except Refused as error:
@@ -145,7 +145,7 @@ class Queue:
                 raise
             log.warning("Delayed tasks of queue %s will go to its end when they are due: %s", self.name, error)
 
-    def _describe_group(self, topic: Topic) -> None:
+    def _check_group_access(self, topic: Topic) -> None:
         if self._cluster.options.create:
             describe(self._cluster, self._cluster.place(self.topics.waiting[0]).leader(), "group", topic.name, [RESET])
 
@@ -155,20 +155,21 @@ class Queue:
 
     def counts(self) -> Counts:
         """Count the queue's tasks by state. This creates no topic."""
-        unfinished = self._cluster.persist(self._unfinished)
+        unfinished = self._cluster.persist(self._unfinished)  # The share groups' lag: waiting tasks plus those in workers.
         position = self._delayed.position
         self._read(self._delayed)
         if self._delayed.position != position:
-            # A task that has become due between the two reads is in neither result, so the queue could seem to be empty.
+            # A task that has become due between the two reads is in neither result, so count the unfinished tasks again.
             unfinished = max(unfinished, self._cluster.persist(self._unfinished))
         now, rows = time.time(), self._delayed.rows.items()
-        # HELD rows are workers' leases, with their numbers of tasks. OFFLOADED rows are backup copies of running tasks, which
-        # count as waiting again once their lease has expired. TASK rows are the delayed tasks.
-        locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
-        offloaded = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.OFFLOADED)]
-        delayed = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]
-        waiting = unfinished - locked + offloaded.count(False)
-        return Counts(waiting, locked + offloaded.count(True), len(delayed), sum(delayed), len(self.dead()))
+        # Besides the delayed tasks (TASK), the topic has each worker's lease (HELD), with the number of tasks that it holds, and
+        # copies of long tasks that run outside the queue (OFFLOADED). A copy is held until its lease expires, and then waits.
+        in_workers = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
+        are_leased = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.OFFLOADED)]
+        are_retries = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]
+        waiting = unfinished - in_workers + are_leased.count(False)
+        held = in_workers + are_leased.count(True)
+        return Counts(waiting, held, delayed=len(are_retries), retried=sum(are_retries), dead=len(self.dead()))
 
     def purge(self) -> int:
         """Delete the waiting and the delayed tasks, and return their number. Workers still finish the tasks that they hold."""
@@ -181,7 +182,7 @@ class Queue:
         """Return the dead tasks, oldest first."""
         self._read(self._dead)
         if self._dead.rows:
-            # Retention deletes without a tombstone.
+            # Retention deletes records without a tombstone, so drop the cached rows before the log start offset.
             start = self._cluster.persist(lambda: offset_of(self._cluster, self._cluster.place(self.topics.dead), EARLIEST))
             self._dead.rows = {key: task for key, task in self._dead.rows.items() if task.offset >= start}
         return list(self._dead.rows.values())
@@ -194,7 +195,7 @@ class Queue:
         sender, count = Sender(self._producer), 0
         for task in self._chosen(ids):
             for record in self._cluster.persist(partial(self._look_up, task)):
-                value = self._cluster.persist(partial(task_in, record, self._cluster, self.topics))
+                value = self._cluster.persist(partial(task_in, record, self._cluster, self.topics))  # Follows a reference.
                 if value is None:
                     raise Refused(
                         f"dead task {task.id} was too large for the dead-letter topic, and its queue has deleted it; discard it"
@@ -206,9 +207,9 @@ class Queue:
 
     def discard(self, ids: Collection[str] | None = None) -> int:
         """Delete the dead tasks with these ids, or all. Return their number."""
-        chosen = set(self._chosen(ids))
-        self._producer.send(self.topics.dead, [Outgoing(key) for key, task in self._dead.rows.items() if task in chosen])
-        return len(chosen)
+        tasks = set(self._chosen(ids))
+        self._producer.send(self.topics.dead, [Outgoing(key) for key, task in self._dead.rows.items() if task in tasks])
+        return len(tasks)
 
     def _chosen(self, ids: Collection[str] | None) -> list[DeadTask]:
         return [task for task in self.dead() if ids is None or task.id in ids]

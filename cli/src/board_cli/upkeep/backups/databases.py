@@ -37,7 +37,7 @@ class Database:
         assert process.stdin is not None and process.stdout is not None
         self.name = service.name
         self.subject = f"the database of {service.name}"  # How error messages name it.
-        self.is_of_consumer = bool(service.group)
+        self.is_of_consumer = bool(service.group)  # Whether the service fills it from Kafka events.
         self._process, self._errors = process, errors
         self._input, self._output = process.stdin, process.stdout
 
@@ -91,8 +91,8 @@ class Database:
         lines = self._errors.read().decode(errors="replace").strip().splitlines()
         why = lines[-1].removeprefix("CommandError: ") if lines else f"its process ended with status {status}"
         why = why.removeprefix("django.core.exceptions.ImproperlyConfigured: ")
-        known = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
-        remedies = [remedy for words, remedy in known.items() if words in why and containers.is_inside()]
+        remedy_by_phrase = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
+        remedies = [remedy for phrase, remedy in remedy_by_phrase.items() if phrase in why and containers.is_inside()]
         return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
 
 
@@ -123,15 +123,15 @@ def take_snapshots(databases: list[Database]) -> list[Database]:
 
     The databases of consumers that have never started are left out. Raises CliError if one stays locked until the timeout.
     """
-    first = _responses(databases)
-    databases = [database for database in databases if not (database.is_of_consumer and first[database.name] == b"empty\n")]
+    greetings = _responses(databases)  # Without a command, this reads each first line: `ready` or `empty`.
+    databases = [database for database in databases if not (database.is_of_consumer and greetings[database.name] == b"empty\n")]
     for _ in attempts(SNAPSHOT_TIMEOUT_SECONDS, PAUSE_SECONDS):
-        held = _responses(databases, b"hold\n")
-        if set(_responses(databases, b"release\n").values()) == {b"released\n"}:
+        hold_responses = _responses(databases, b"hold\n")
+        if set(_responses(databases, b"release\n").values()) == {b"released\n"}:  # All were blocked at the same time.
             return databases
-    busy = ", ".join(name for name, response in held.items() if response != b"held\n") or "the services"
+    busy_names = ", ".join(name for name, response in hold_responses.items() if response != b"held\n") or "the services"
     raise CliError(
-        f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy} locked; "
+        f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy_names} locked; "
         "try again when the import, migration or other program has ended"
     )
 

@@ -11,7 +11,7 @@ from board_cli.upkeep.purging.cluster import Offsets
 # edit of a hidden post is published as `article.hidden`.
 REPLACING = (".updated", ".deleted", ".hidden")
 # Marker events of `servicekit.upkeep.republishing`, in which a service resends its state. INCOMPLETE, or BEGAN with a "fault",
-# means a log that was lost, cut or made by a restore. It does not show what was deleted before, so deletions are assumed.
+# means that the log was lost, cut or refilled after a restore. Such a log may lack delete events, so it counts as having some.
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
 
 
@@ -44,5 +44,7 @@ def origin(letter: Message) -> tuple[str, int, int] | None:
 
 def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
     """Return whether a dead letter's original record stays in the log. `cuts` has the first offset that each partition keeps."""
-    found = origin(letter)
-    return found is not None and found[:2] in cuts and found[2] >= cuts[found[:2]]
+    if (position := origin(letter)) is None:
+        return False
+    topic, partition, offset = position
+    return (topic, partition) in cuts and offset >= cuts[topic, partition]

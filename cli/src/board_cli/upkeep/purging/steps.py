@@ -39,25 +39,28 @@ class Purge:
         self._layout, self._terminal = layout, terminal
         self._servers = layout.bootstrap_servers
         self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
-        # Whether the cut removed the event of a deletion made during this purge. The next purge must then run without that event.
+        # Whether content was deleted during this purge and the cut removed that event. The caller then schedules another purge.
         self.has_left_some = False
         self.remains: list[str] = []  # Descriptions of the places that this purge cannot erase.
 
     def run(self) -> None:
+        """Erase the Kafka log first, then the databases, Valkey and the log files. A dead letter is a consumer's failed event."""
         cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])  # Fails early unless all replicas are in sync.
         self._topics.restore_settings()  # A killed purge may have left topic settings changed.
-        starts = self._complete_deletions()
-        rolled_at, ends = _now(), self._topics.roll(TOPICS)
-        cuts = self._republish(starts)
+        consumed_ends = self._complete_deletions()
+        rolled_at = _now()
+        roll_ends = self._topics.roll(TOPICS)
+        cuts = self._republish(consumed_ends)
         # A new partition may have the marker of only one of its publishers, and a cut there would lose the other's events.
-        if cuts.keys() - starts.keys():
+        if cuts.keys() - consumed_ends.keys():
             raise CliError("partitions were added during the purge, so nothing was cut; run it again")
         self._wait_for_groups(TOPICS)
-        self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
+        late_ranges = {key: range(consumed_ends[key], cut) for key, cut in cuts.items()}
+        self.has_left_some = reading.has_deletions(self._servers, late_ranges)
         letter_ends, letter_cuts = self._roll_letters(cuts)
-        self._cut({**cuts, **letter_cuts}, {**ends, **letter_ends})
+        self._cut({**cuts, **letter_cuts}, {**roll_ends, **letter_ends})
         failures = self._erase_in_services(rolled_at)
-        env = self._layout.service_env(publishers()[0])
+        env = self._layout.service_env(publishers()[0])  # Only for Valkey's address and password.
         try:
             valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
         except CliError as error:
@@ -99,25 +102,25 @@ class Purge:
         return ends
 
     def _republish(self, consumed_ends: Offsets) -> dict[tuple[str, int], int]:
-        """Republish the current state, and return where to cut each partition: at the earliest mark of its publishers.
+        """Republish the current state, and return where to cut each partition: at the earliest marker of its publishers.
 
-        The groups have read up to `consumed_ends`, so they skip republished state that they have, unless it was a dead letter.
+        The file for --consumed lets the consumers skip state that they have: events before `consumed_ends`, except dead letters.
         """
         letters = records(self._servers, cluster.ranges(self._servers, dead_letter_topics()))
-        failed = list(islice(filter(None, map(reading.origin, letters)), DEAD_LETTERS_MAX + 1))
+        origins = list(islice(filter(None, map(reading.origin, letters)), DEAD_LETTERS_MAX + 1))
         cuts: dict[tuple[str, int], int] = {}
         with tempfile.NamedTemporaryFile("w", prefix="board-consumed-", suffix=".json") as file:
-            json.dump({"ends": [(*key, end) for key, end in consumed_ends.items()], "dead_letters": failed}, file)
+            json.dump({"ends": [(*key, end) for key, end in consumed_ends.items()], "dead_letters": origins}, file)
             file.flush()
-            options = ("--consumed", file.name) if len(failed) <= DEAD_LETTERS_MAX else ()
+            options = ("--consumed", file.name) if len(origins) <= DEAD_LETTERS_MAX else ()
             for service in publishers():
-                for topic, begins in republish_service(self._layout, service, "--routine", *options)["begins"].items():
-                    for number, offset in begins.items():
+                for topic, marker_offsets in republish_service(self._layout, service, "--routine", *options)["begins"].items():
+                    for number, offset in marker_offsets.items():
                         cuts[topic, int(number)] = min(offset, cuts.get((topic, int(number)), offset))
         return cuts
 
     def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:
-        """Roll the dead letter topics, and re-append the letters to keep. Return the ends before the roll, and where to cut."""
+        """Roll the dead letter topics; re-append the letters whose events survive `cuts`. Return the old ends and the cuts."""
         ends = self._topics.roll(dead_letter_topics())
         ranges = {key: offsets for key, offsets in cluster.ranges(self._servers, dead_letter_topics()).items() if key in ends}
         letters = records(self._servers, ranges)
@@ -129,19 +132,19 @@ class Purge:
         topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
         seconds = self._topics.deletion_seconds()
 
-        def left() -> Left:
-            cluster.ranges(self._servers, topics)
+        def remaining_work() -> Left:
+            cluster.ranges(self._servers, topics)  # Raises if a replica is out of sync, since it would keep its files.
             # An external broker's files cannot be seen, so the remaining work is the time until its retention check has run.
             return files.old_segments(directories, ends) if directories else (deleted_at - time.monotonic(), "")
 
         with self._topics.cut(cuts):
             deleted_at = time.monotonic() + seconds
-            wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
+            wait_for(self._terminal, "waiting for the brokers to delete", remaining_work, seconds + STALL_SECONDS)
 
     def _in_service(self, service: Service, step: str, began: str, *options: str) -> None:
         """Run a service's `manage.py purge STEP`: "before" the cut it completes deletions, "after" it scrubs its database."""
-        done = follow(self._layout, service, ("purge", step, "--began", began, *options), check=lambda: None)
-        self.remains += [f"{service.name}: {line}" for line in done["remains"]]
+        result = follow(self._layout, service, ("purge", step, "--began", began, *options), check=lambda: None)
+        self.remains += [f"{service.name}: {line}" for line in result["remains"]]
 
 
 def is_needed_by_a_service(layout: Layout) -> bool:

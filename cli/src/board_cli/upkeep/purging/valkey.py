@@ -27,27 +27,29 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
     Raises CliError, which names each server that may still have deleted text, RedisError if no Sentinel knows a primary, and
     OSError if a file cannot be read or removed.
     """
-    servers, began, failures = server_urls(url, with_dead=True), time.time(), []
-    offset: int | None = None
-    # The loop appends the replicas that each server names. The primary is first, so `offset` includes all deletions.
+    servers = server_urls(url, with_dead=True)  # The primary comes first.
+    rewrite_time = time.time()
+    failures = []
+    primary_offset: int | None = None
+    # A replica is rewritten only once it has reached the primary's offset, and so has all deletions. Replicas found are appended.
     for server in servers:
         try:
             with connect(server, password_file, TIMEOUT_SECONDS) as client:
                 info: Any = client.info("replication")
-                offset = info.get("master_repl_offset", 0) if offset is None else offset
+                primary_offset = info.get("master_repl_offset", 0) if primary_offset is None else primary_offset
                 servers += [replica for replica in _replica_urls(server, info) if replica not in servers]
                 if server != servers[0]:
-                    wait_for(terminal, TITLE, partial(_behind, client, offset), REPLICA_STALL_SECONDS)
-                began = _rewrite_one(client, terminal)
+                    wait_for(terminal, TITLE, partial(_behind, client, primary_offset), REPLICA_STALL_SECONDS)
+                rewrite_time = _rewrite_one(client, terminal)
         except (CliError, RedisError) as error:
             address = urlsplit(server).netloc.rpartition("@")[2]
             failures.append(
                 f"Valkey at {address} may still have deleted text: {_explain(error, is_replica=server != servers[0])}"
             )
-    # These are left by a killed rewrite or a manual SAVE, and Valkey loads neither.
+    # Remove older files that a killed rewrite or a manual SAVE has left. Valkey does not load them.
     for path in [*directory.glob("temp-*"), *directory.glob("*.rdb")]:
         with suppress(FileNotFoundError):
-            if path.stat().st_mtime < began:
+            if path.stat().st_mtime < rewrite_time:
                 path.unlink()
     if failures:
         raise CliError("; ".join(failures))
@@ -67,7 +69,7 @@ def _replica_urls(server: str, info: dict[str, Any]) -> list[str]:
 def _behind(client: Redis, offset: int) -> Left:
     """Return the bytes that a replica lacks up to `offset`, and the error message in case it does not catch up."""
     info: Any = client.info("replication")
-    if info.get("master_link_status") != "up":
+    if info.get("master_link_status") != "up":  # It counts as lacking everything; `+ 1` keeps that above 0, which means done.
         return offset + 1, "this replica is not connected to the primary; see its log"
     return offset - info["slave_repl_offset"], "this replica has not received the deletions; see its log"
 
@@ -75,8 +77,8 @@ def _behind(client: Redis, offset: int) -> Left:
 def _rewrite_one(client: Redis, terminal: Terminal) -> float:
     """Replace one server's files, and return the time at which the last rewrite began."""
     info: Any = client.info()
-    failures, began = [], time.time()
-    # The first synchronization of a replica leaves a snapshot on its disk, even if it takes none by itself.
+    failures, rewrite_time = [], time.time()
+    # An RDB snapshot may be on disk even with snapshots turned off: one was saved, loaded at start, or made to sync a replica.
     has_loaded_snapshot = info.get("rdb_last_load_keys_loaded") and not info.get("aof_enabled")
     has_snapshot = info.get("rdb_saves") or info.get("role") == "slave" or info.get("repl_backlog_active") or has_loaded_snapshot
     takes_snapshots = _takes_snapshots(client)
@@ -86,24 +88,24 @@ def _rewrite_one(client: Redis, terminal: Terminal) -> float:
         except ResponseError as error:
             if has_snapshot or takes_snapshots:
                 failures.append(f"it refuses BGSAVE, so its RDB snapshot stays ({error}); allow that command")
-    # On a server without append-only files, a rewrite would create them.
+    # Skip a server that has never had append-only files, because a rewrite would create them.
     if info.get("aof_enabled") or info.get("aof_rewrites"):
         try:
-            began = _replace(client, terminal, client.bgrewriteaof, "aof_last_bgrewrite_status")
+            rewrite_time = _replace(client, terminal, client.bgrewriteaof, "aof_last_bgrewrite_status")
         except ResponseError as error:
             failures.append(f"it refuses BGREWRITEAOF, so its append-only file stays ({error}); allow that command")
     if failures:
         raise CliError(", and ".join(failures))
-    return began
+    return rewrite_time
 
 
 def _takes_snapshots(client: Redis) -> bool | None:
     """Return whether the server is configured to save snapshots, or None if it refuses CONFIG GET."""
     try:
-        found: Any = client.config_get("save")
+        config: Any = client.config_get("save")
     except ResponseError:
         return None
-    return bool(found.get("save"))
+    return bool(config.get("save"))
 
 
 def _replace(client: Redis, terminal: Terminal, command: Callable[[], object], status_field: str) -> float:
@@ -130,8 +132,8 @@ def _start(command: Callable[[], object]) -> bool:
 
 
 def _is_rewriting(client: Redis) -> bool:
-    found = _persistence(client)
-    return bool(found["aof_rewrite_in_progress"] or found["aof_rewrite_scheduled"] or found["rdb_bgsave_in_progress"])
+    status = _persistence(client)
+    return bool(status["aof_rewrite_in_progress"] or status["aof_rewrite_scheduled"] or status["rdb_bgsave_in_progress"])
 
 
 def _persistence(client: Redis) -> Any:

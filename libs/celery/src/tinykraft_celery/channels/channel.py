@@ -35,7 +35,7 @@ from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
 # A worker sends events and replies from its main loop, which must not block for long.
 BROADCAST_TIMEOUT_S = 5.0
-# Matches a UUID or a generated name. Workers send `rpc://` results to queues they never declare, so only the name shows them.
+# Matches a UUID or a generated name. Workers never declare the reply queues of `rpc://`, so these are recognised by name.
 _REPLY_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|amq\.gen-.*")
 
 
@@ -70,7 +70,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def __init__(self, connection: Any, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
-        self._process = os.getpid()
+        self._process = os.getpid()  # To detect a forked child, which must leave the parent's consumers alone.
         self._intake: Intake | None = None
         # Maps a queue to its consumer's `no_ack` flag and callback.
         self._receivers: dict[str, tuple[bool, Callable[[Received], None]]] = {}
@@ -81,10 +81,10 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     @property
     def _client(self) -> Client:
-        found: Client = self.connection.shared
-        return found
+        client: Client = self.connection.shared
+        return client
 
-    def _mailbox(self, queue: str) -> Mailbox | None:
+    def _mailbox(self, queue: str) -> Mailbox | None:  # None means that the queue is durable.
         return self._client.broadcasts.declare(queue) if queue in self.connection.passing_queues else None
 
     # Declaring.
@@ -99,24 +99,24 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         name = queue or f"amq.gen-{uuid()}"
         if not queue or (_REPLY_QUEUE.fullmatch(name) and (kwargs.get("auto_delete") or kwargs.get("exclusive"))):
             self.connection.passing_queues.add(name)
-            self._client.broadcasts.bind(name, "", name, name.__eq__)
+            self._client.broadcasts.bind(name, "", name, name.__eq__)  # The default exchange "" routes by queue name.
         elif kwargs.get("exclusive") or name.endswith(".pidbox") or name.startswith("celeryev."):
             self.connection.passing_queues.add(name)
         elif kwargs.get("auto_delete"):
-            self._auto_deleted.add(name)
+            self._auto_deleted.add(name)  # `queue_bind` decides by the exchange's type whether it is temporary.
         if mailbox := self._mailbox(name):
             return queue_declare_ok_t(name, len(mailbox.messages), 0)
         if not passive:
             self.connection.lasting_queues.add(name)
             return queue_declare_ok_t(name, 0, 0)
-        found = Queue(self._client.cluster, name)
-        if name not in self.connection.lasting_queues and not found.exists():
+        durable_queue = Queue(self._client.cluster, name)
+        if name not in self.connection.lasting_queues and not durable_queue.exists():
             # (50, 10) is AMQP's class and method id of Queue.Declare.
             raise ChannelError(f"NOT_FOUND - no queue {name!r}", (50, 10), "Channel.queue_declare", "404")
-        return queue_declare_ok_t(name, found.counts().waiting, 0)
+        return queue_declare_ok_t(name, durable_queue.counts().waiting, 0)
 
     def queue_bind(self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any) -> None:
-        kind = self.typeof(exchange)
+        kind = self.typeof(exchange)  # kombu's routing object for the exchange's type: direct, topic or fanout.
         if (queue in self._auto_deleted and kind.type != "direct") or _is_celerys_own(exchange or ""):
             self.connection.passing_queues.add(queue)
         if self._mailbox(queue) is None:
@@ -174,7 +174,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         self._inplace_augment_message(message, exchange, routing_key)
-        client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
+        client = self._client
+        value, headers = dumps(message).encode(), message.get("headers") or {}
         is_result = not exchange and "task" not in headers and bool(_REPLY_QUEUE.fullmatch(routing_key or ""))
         client.sender.check_size(value, from_worker=is_result or get_current_worker_task() is not None)
         try:
@@ -191,10 +192,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def _route(self, message: dict[str, Any], exchange: str, routing_key: str, mandatory: bool) -> tuple[list[str], bool]:
         """Return the durable queues that get a message, and whether it also goes to the exchange's temporary queues."""
-        is_task, options = "task" in (message.get("headers") or {}), self._client.cluster.options
+        is_task = "task" in (message.get("headers") or {})
+        options = self._client.cluster.options
         if not exchange:
             is_reply = not is_task and self._is_reply_queue(routing_key, message)
-            return [] if is_reply else [routing_key], is_reply
+            return ([], True) if is_reply else ([routing_key], False)
         if _is_celerys_own(exchange):
             return [], True
         if is_task:
@@ -207,13 +209,13 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 if self._kind_of(binding).lookup([self._row_of(binding)], exchange, routing_key, None)
             }
         )
-        # The first listener creates the topic of an exchange.
-        has_listeners = self._exists(exchange_topic(options, exchange))
+        has_listeners = self._exists(exchange_topic(options, exchange))  # Binding a temporary queue creates this topic.
         if queues or has_listeners:
             return queues, has_listeners
         if self.deadletter_queue:
             return [self.deadletter_queue], False
-        # Publish/subscribe without a subscriber is no error. A task, or a message for one particular queue, would be lost.
+        # No queue matches. That is normal for publish/subscribe, but an error for a task or a message for one particular queue,
+        # and when other processes' bindings cannot be read (`is_blind`), since a queue might then miss the message.
         kind = self._kind_of(bindings[0]) if bindings else self.typeof(exchange)
         if is_task or mandatory or kind.type == "direct" or self._client.bindings.is_blind:
             raise Refused(
@@ -223,7 +225,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return [], False
 
     def _is_reply_queue(self, queue: str, message: dict[str, Any]) -> bool:
-        """Return whether this is a temporary reply queue. A correlation id (`rpc://`) saves looking for a topic of that name."""
+        """Return whether this is a temporary reply queue. It is if the message has a correlation id or no such topic exists."""
         if queue in self.connection.lasting_queues or not _REPLY_QUEUE.fullmatch(queue):
             return False
         topic = QueueTopics.of(self._client.cluster.options, queue).waiting[0]
@@ -363,7 +365,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         elif requeue:
             self._intake.requeue(message.delivery)
         elif self._client.cluster.outage_at > message.delivery.since:
-            # There was an outage since the delivery, and Celery also rejects a task whose retry could not be sent, so keep it.
+            # Celery also rejects a task if it cannot send its retry. After an outage that may be the cause, so requeue the task.
             self._intake.requeue(message.delivery)
         else:
             self._intake.dead_letter(message.delivery, "the worker rejected it, or does not know such a task")

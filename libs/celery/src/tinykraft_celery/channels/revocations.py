@@ -32,8 +32,8 @@ SENT_AT = "sent_at"
 def revocations_topic(options: Options, exchange: str) -> Topic:
     """Return the topic for the revocations of this control exchange. Each record has the id of one task as its key."""
     topic = exchange_topic(options, f"{exchange}.revoked")
-    kept = {"retention.ms": str(int(options.retention_days * DAY_MS)), "segment.ms": str(DAY_MS)}
-    return replace(topic, configs=tuple((dict(topic.configs) | kept).items()))
+    retention = {"retention.ms": str(int(options.retention_days * DAY_MS)), "segment.ms": str(DAY_MS)}
+    return replace(topic, configs=tuple((dict(topic.configs) | retention).items()))
 
 
 def store(producer: Producer, exchange: str, message: Mapping[str, Any]) -> None:
@@ -67,7 +67,8 @@ def stored(cluster: Cluster, exchange: str, limit: int) -> dict[str, float]:
 def _read(cluster: Cluster, topic: Topic, limit: int) -> dict[str, float]:
     if cluster.find(topic) is None:
         return {}
-    reader, times = Reader(cluster, topic), dict[str, float]()
+    reader = Reader(cluster, topic)
+    times: dict[str, float] = {}
     reader.skip_to_end()
     reader.position = max(0, reader.position - limit)
     while not reader.at_end:
@@ -89,17 +90,17 @@ class History:
                 _add_unless_expired(revoked, task_id, revoked_at)
 
     def deliver(self, revoked: Any, receive: Callable[[Any], None], message: Any) -> None:
-        """Call `receive`. During that call, the task's id is in Celery's set only if the revocation applies to this message."""
+        """Pass a task to Celery's `receive`, which skips ids in `revoked`. The id is there only if this message is revoked."""
         task_id = str(message.headers.get("id"))
         revoked_at = self._times.get(task_id, 0)
-        # Celery's set has no public way to ask for the age of one item.
-        if entry := revoked._data.get(task_id):  # entry[0] is a monotonic time, which is converted to wall-clock time.
+        # A broadcast may have revoked the task since `recall`. Only the set's private data has that time, as `entry[0]`.
+        if entry := revoked._data.get(task_id):  # Celery uses the monotonic clock, so convert to wall-clock time.
             revoked_at = max(revoked_at, entry[0] - time.monotonic() + time.time())
         if not revoked_at:
             return receive(message)
         sent_at = message.properties.get(SENT_AT)
         if isinstance(sent_at, int | float) and _has_expired(revoked, revoked_at, sent_at):
-            revoked.discard(task_id)
+            revoked.discard(task_id)  # The task was sent after the revocation had expired, so it must run.
         else:
             revoked.add(task_id)
         self._times[task_id] = revoked_at
@@ -107,7 +108,7 @@ class History:
             del self._times[next(iter(self._times))]
         try:
             return receive(message)
-        finally:
+        finally:  # Give the id its true age in Celery's set again.
             revoked.discard(task_id)
             _add_unless_expired(revoked, task_id, revoked_at)
 

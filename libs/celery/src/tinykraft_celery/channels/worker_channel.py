@@ -36,11 +36,12 @@ class WorkerChannel(Channel):
         # Only a Celery worker has imported `celery.worker.consumer`.
         if "celery.worker.consumer" in sys.modules:
             # A queue without a mailbox (the in-process buffer of a temporary queue) is a durable queue of tasks.
-            takes_tasks, is_control = self._mailbox(queue) is None, revocations.CONTROL_EXCHANGE.fullmatch(queue)
-            # Load revocations at the first task queue and at the control queue, as gevent and eventlet may start tasks first.
-            if (takes_tasks and not self._takes_tasks) or (is_control and ".reply." not in queue):
+            is_task_queue = self._mailbox(queue) is None
+            is_control_queue = revocations.CONTROL_EXCHANGE.fullmatch(queue) and ".reply." not in queue
+            # Load revocations before the first task and also at the control queue, which gevent and eventlet may consume later.
+            if (is_task_queue and not self._takes_tasks) or is_control_queue:
                 self._recall_revocations()
-            if takes_tasks:
+            if is_task_queue:  # Each task then passes through `deliver`, which checks it against the revocations.
                 self._takes_tasks = True
                 self._client.workers.add(self.connection)
                 callback = partial(self._client.revocations.deliver, sys.modules["celery.worker.state"].revoked, callback)
@@ -67,9 +68,10 @@ class WorkerChannel(Channel):
         return publish(message, exchange, routing_key, **kwargs)
 
     def _is_buffered(self, message: dict[str, Any], exchange: str) -> bool:
+        """Return whether to buffer the message: always events and control replies ("pidbox"), and results in an outage."""
         if exchange:
             return exchange == current_app.conf.event_exchange or (exchange.startswith("reply.") and exchange.endswith(".pidbox"))
-        # The main loop also sends `rpc://` results, e.g. that of a task that it is about to kill for its time limit.
+        # The main loop must not block on an `rpc://` result either, such as that of a task killed for its time limit.
         is_result = "correlation_id" in message["properties"] and not message.get("headers")
         return is_result and is_unreachable(self._client.cluster)
 

@@ -47,10 +47,10 @@ class Locks:
     def acquired(self, position: Position, now: float) -> bool:
         """Register a fetched record, and return whether it is new to this member and so has to be run."""
         self.acquired_at = now
-        earlier = self.settled.pop(position, None)
-        if position in self._finished or (earlier is not None and earlier.kind == AcknowledgeType.ACCEPT):
+        pending_ack = self.settled.pop(position, None)
+        if position in self._finished or (pending_ack is not None and pending_ack.kind == AcknowledgeType.ACCEPT):
             self._finished.pop(position, None)
-            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now)
+            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now)  # It has run already, so only accept it again.
             return False
         is_new = position not in self.held
         self.held[position] = Ack(position, AcknowledgeType.RENEW, now + self.lock_s / RENEWALS_PER_LOCK)
@@ -66,9 +66,8 @@ class Locks:
 
     def is_urgent(self, partitions: Collection[int], now: float) -> bool:
         """Return whether a renewal or an `alone` acknowledgement is due. Neither can be piggybacked on a fetch."""
-        return any(ack.alone for ack in _select(self.settled, partitions)) or any(
-            ack.due <= now for ack in _select(self.held, partitions)
-        )
+        has_lone_ack = any(ack.alone for ack in _select(self.settled, partitions))
+        return has_lone_ack or any(ack.due <= now for ack in _select(self.held, partitions))
 
     def take_for_fetch(self, partitions: Collection[int]) -> list[Ack]:
         """Return the acknowledgements to piggyback on a fetch. They stay queued until `stored` or `refused` is called."""
@@ -76,9 +75,10 @@ class Locks:
 
     def take(self, partitions: Collection[int], now: float) -> list[Ack]:
         """Return the acknowledgements for a ShareAcknowledge request, including the renewals that are due soon."""
-        soon = now + self.lock_s / RENEWALS_PER_LOCK / 2
+        soon = now + self.lock_s / RENEWALS_PER_LOCK / 2  # Half a renewal interval ahead.
         acks = _select(self.settled, partitions) + [ack for ack in _select(self.held, partitions) if ack.due <= soon]
-        return [ack for ack in acks if ack.alone][:1] or acks
+        lone_acks = [ack for ack in acks if ack.alone]
+        return lone_acks[:1] if lone_acks else acks
 
     def stored(self, acks: list[Ack], sent_at: float) -> None:
         """Record that the broker has confirmed these acknowledgements."""
@@ -90,7 +90,7 @@ class Locks:
                 del self.settled[ack.position]
 
     def refused(self, acks: list[Ack]) -> bool:
-        """Handle the broker's error that one of these locks of a partition was lost. Return whether it is known which one."""
+        """Handle a lost lock among these acknowledgements. Several are retried singly (False); a single one is dropped (True)."""
         if len(acks) > 1:
             for ack in acks:
                 ack.alone = True
@@ -100,7 +100,7 @@ class Locks:
         if self.settled.get(ack.position) is ack:
             del self.settled[ack.position]
             if ack.kind == AcknowledgeType.ACCEPT:
-                self._finished[ack.position] = None
+                self._finished[ack.position] = None  # The broker will redeliver it, and `acquired` must not run it again.
                 if len(self._finished) > FINISHED_MAX:
                     del self._finished[next(iter(self._finished))]
         return True

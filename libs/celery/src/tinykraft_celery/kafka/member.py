@@ -89,18 +89,19 @@ class Member:
     def _heartbeat_if_due(self) -> float:
         if time.monotonic() >= self._heartbeat_at:
             if self._epoch == JOIN:
-                # At every join: a cluster that has lost its data has lost the group's settings, too.
-                self.limits, self._joined_at = prepare_group(self._cluster, self.topic), time.monotonic()
+                # Configure the group at every join, because a cluster that has lost its data has lost those settings too.
+                self.limits = prepare_group(self._cluster, self.topic)
+                self._joined_at = time.monotonic()
             response = self._heartbeat(self._epoch)
-            unknown_member = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
-            if self._epoch != JOIN and response.error_code in unknown_member:
+            rejoin_errors = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
+            if self._epoch != JOIN and response.error_code in rejoin_errors:
                 self._epoch = JOIN
                 return 0
             check(response.error_code, "Read", f"group {self.topic.name}", response.error_message)
             self._epoch = response.member_epoch
             if response.assignment and response.assignment.topic_partitions:
                 self._is_assigned = True
-                self._cluster.forget()  # the topic may have new partitions
+                self._cluster.forget()  # Drops the cached metadata, since the topic may have new partitions.
             is_quick = not self._is_assigned and self.is_starting
             self._heartbeat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else response.heartbeat_interval_ms / 1000)
         return self._heartbeat_at - time.monotonic()
@@ -114,22 +115,18 @@ class Member:
                 "the group gives out no partition; with fewer than three brokers, lower their "
                 "share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr"
             )
-        placement = self._cluster.place(self.topic)
-        wanted = [
-            (
-                leader,
-                placement.id,
-                tuple(partition for partition, its_leader in enumerate(placement.leaders) if its_leader == leader),
-            )
+        placement = self._cluster.place(self.topic)  # The topic's id and the leader of each partition, from a cache.
+        session_keys = [
+            (leader, placement.id, tuple(index for index, address in enumerate(placement.leaders) if address == leader))
             for leader in dict.fromkeys(placement.leaders)
             if leader is not None
         ]
         with self.membership.mutex:
-            if set(wanted) != set(self.sessions) and not self._loop.stopping:
+            if set(session_keys) != set(self.sessions) and not self._loop.stopping:
                 self.locks.keep_only(placement.id)
-                for key in set(self.sessions) - set(wanted):
+                for key in set(self.sessions) - set(session_keys):
                     self.sessions.pop(key).stop()
-                for key in set(wanted) - set(self.sessions):
+                for key in set(session_keys) - set(self.sessions):
                     self.sessions[key] = Session(self.membership, self._refresh_metadata, *key)
                     self.sessions[key].loop.start()
         if None in placement.leaders:

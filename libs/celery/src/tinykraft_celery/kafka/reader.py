@@ -28,11 +28,11 @@ T = TypeVar("T")
 
 def offset_of(cluster: Cluster, placement: Placement, which: int, partition: int = 0) -> int:
     """Return a partition's log start offset if `which` is EARLIEST, or its end offset if it is LATEST."""
-    asked = ListOffsetsTopic(name=placement.name, partitions=[ListOffsetsPartition(partition_index=partition, timestamp=which)])
-    request = ListOffsetsRequest(replica_id=-1, topics=[asked])
-    found = cluster.ask(placement.leader(partition), request, ListOffsetsResponse).topics[0].partitions[0]
-    check(found.error_code, "Describe", f"topic {placement.name}")
-    return found.offset
+    topic = ListOffsetsTopic(name=placement.name, partitions=[ListOffsetsPartition(partition_index=partition, timestamp=which)])
+    request = ListOffsetsRequest(replica_id=-1, topics=[topic])
+    result = cluster.ask(placement.leader(partition), request, ListOffsetsResponse).topics[0].partitions[0]
+    check(result.error_code, "Describe", f"topic {placement.name}")
+    return result.offset
 
 
 def batches_in(records: Records | None) -> Iterator[tuple[BatchHeader, memoryview]]:
@@ -48,38 +48,39 @@ class Reader:
         self.topic = topic
         self._topic_id: UUID | None = None  # If the topic has another id, the next `read` starts from its beginning.
         self._link: Link | None = None
-        self._interrupted = self._only_new = False
+        self._interrupted = False
+        self._skips_history = False  # Set by `skip_to_end`.
         self.position = 0
         self.at_end = False  # Whether the last `read` came to the end.
 
     def skip_to_end(self) -> None:
         placement = self._cluster.place(self.topic)
         self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, LATEST)
-        self._only_new = True
+        self._skips_history = True
 
     def rewind(self) -> None:
         self._topic_id = None
 
     def read(self, wait_s: float = 0) -> list[Record]:
-        """Return the next records, waiting up to `wait_s` seconds for them."""
+        """Return the next records, waiting up to `wait_s`. If the topic is new or the position invalid, reset and return none."""
         self.at_end = False
         placement = self._cluster.place(self.topic)
-        found = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
-        if found is None or found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+        result = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
+        if result is None or result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = offset_of(self._cluster, placement, EARLIEST)
-            if self._only_new and found is not None and start <= self.position:
-                # The log was truncated below our position. Its start would replay old broadcasts, such as control commands.
+            if self._skips_history and result is not None and start <= self.position:
+                # The position is beyond the end of a truncated log. Go to the end, so as not to replay old control commands.
                 start = offset_of(self._cluster, placement, LATEST)
             self._topic_id, self.position = placement.id, start
             self.begin_again()
             return []
-        check(found.error_code, "Read", f"topic {placement.name}")
+        check(result.error_code, "Read", f"topic {placement.name}")
         records = []
-        for header, batch in batches_in(found.records):
+        for header, batch in batches_in(result.records):
             if not header.is_control:
                 records += [record for record in iter_records(batch, header) if record.offset >= self.position]
             self.position = max(self.position, header.next_offset)
-        self.at_end = self.position >= found.high_watermark or not found.records
+        self.at_end = self.position >= result.high_watermark or not result.records
         return records
 
     def begin_again(self) -> None:
@@ -88,16 +89,16 @@ class Reader:
     def look_up(self, offsets: list[int], partition: int = 0) -> Iterator[Record]:
         """Yield the records at these offsets in the order of the log, skipping those that have been deleted."""
         placement = self._cluster.place(self.topic)
-        wanted, reached = set(offsets), 0
-        for offset in sorted(wanted):
-            if offset < reached:
+        wanted_offsets, next_offset = set(offsets), 0
+        for offset in sorted(wanted_offsets):
+            if offset < next_offset:  # An earlier fetch has already covered this offset.
                 continue
-            found = self._fetch(placement, offset, LOOKUP_BYTES, 0, partition)
-            if found.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
-                check(found.error_code, "Read", f"topic {placement.name}")
-            for header, batch in batches_in(found.records):
-                yield from (record for record in iter_records(batch, header) if record.offset in wanted)
-                reached = header.next_offset
+            result = self._fetch(placement, offset, LOOKUP_BYTES, 0, partition)
+            if result.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
+                check(result.error_code, "Read", f"topic {placement.name}")
+            for header, batch in batches_in(result.records):
+                yield from (record for record in iter_records(batch, header) if record.offset in wanted_offsets)
+                next_offset = header.next_offset
 
     def _fetch(self, placement: Placement, offset: int, max_bytes: int, wait_s: float, partition: int = 0) -> PartitionData:
         partitions = [FetchPartition(partition=partition, fetch_offset=offset, partition_max_bytes=max_bytes)]
@@ -109,7 +110,7 @@ class Reader:
             if self._link is None or self._link.address != placement.leader():
                 self.close()
                 self._link = self._cluster.link(placement.leader())
-            if self._interrupted:
+            if self._interrupted:  # `interrupt` may have run before this connection existed.
                 self._link.interrupt()
             response = self._link.ask(request, FetchResponse, wait_s=wait_s)
         check(response.error_code, "Read", f"topic {placement.name}")

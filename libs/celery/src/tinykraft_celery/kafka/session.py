@@ -97,7 +97,7 @@ class Session:
         # The credit of the fetch in flight, and when the last fetch began.
         self.fetching: Credit | None = None
         self.fetched_at = 0.0
-        # False after an empty fetch. The holder sets it again when it keeps the session from fetching.
+        # A hint by which the holder divides its credit: False after an empty fetch, until records arrive or the holder resets it.
         self.may_have_records = True
         self.loop = Loop(f"{membership.group} (session)", membership.cluster, self._step, finish=self._link.close)
 
@@ -111,20 +111,21 @@ class Session:
             now = time.monotonic()
             if self._epoch == INITIAL_EPOCH:
                 # The first request fetches 0 records, so that a session also opens when it is only needed to acknowledge.
-                acks, self.fetching = list[Ack](), Credit(0, 0)
+                acks, self.fetching = list[Ack](), Credit(records=0, wait_s=0)
             elif (credit := self.membership.holder.credit(self)).records and not self._locks.is_urgent(self._partitions, now):
-                acks = self._locks.take_for_fetch(self._partitions)
+                acks = self._locks.take_for_fetch(self._partitions)  # Fetch, and piggyback the acknowledgements.
                 self.fetching, self.fetched_at = Credit(credit.records, self._wait_s(credit, acks, now)), now
             elif not credit.records and (due := self._locks.next_due(self._partitions)) > now:
-                return min(credit.wait_s, due - now)
+                return min(credit.wait_s, due - now)  # Nothing may be fetched, and no acknowledgement is due.
             else:
-                acks = self._locks.take(self._partitions, now)
+                acks = self._locks.take(self._partitions, now)  # Only acknowledge; `fetching` stays None.
         try:
             if self.fetching is None:
                 self._acknowledge(acks, now)
                 return 0
-            asked = self.fetching.records
-            return HEAD_START_S if 0 < self._fetch(self.fetching, acks, now) < asked else 0
+            limit = self.fetching.records
+            count = self._fetch(self.fetching, acks, now)
+            return HEAD_START_S if 0 < count < limit else 0
         except Exception:
             with self._mutex:
                 self.fetching, self.may_have_records = None, False
@@ -146,7 +147,7 @@ class Session:
         self._epoch = next_epoch(epoch)
         partitions = [partition for topic in response.responses for partition in topic.partitions]
         with self._mutex:
-            self._locks.lock_s = response.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s
+            self._locks.lock_s = response.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s  # 0 keeps the old value.
             codes = {partition.partition_index: partition.acknowledge_error_code for partition in partitions}
             self._on_response(acks, codes, sent_at)
             records = [record for partition in partitions for record in self._acquired(partition)]
@@ -177,25 +178,26 @@ class Session:
         )
 
     def _acquired(self, partition: PartitionData) -> Iterator[Acquired]:
+        """Register the locks that a fetch has acquired, and yield the new records. Batches may also have unlocked records."""
         now = time.monotonic()
-        counts = {
+        delivery_counts = {
             offset: acquired.delivery_count
             for acquired in partition.acquired_records
             for offset in range(acquired.first_offset, acquired.last_offset + 1)
         }
-        found: dict[int, Record] = {}
-        for header, batch in batches_in(partition.records if counts else None):
+        records: dict[int, Record] = {}
+        for header, batch in batches_in(partition.records if delivery_counts else None):
             try:
-                found |= {} if header.is_control else {record.offset: record for record in iter_records(batch, header)}
+                records |= {} if header.is_control else {record.offset: record for record in iter_records(batch, header)}
             except KafkaError as error:
                 log.error("Skipped the batch at offset %d of topic %s: %s", header.base_offset, self.membership.group, error)
-        for offset, count in counts.items():
+        for offset, count in delivery_counts.items():
             position = Position(self._topic_id, partition.partition_index, offset)
             is_new = self._locks.acquired(position, now)
-            if offset not in found:
+            if offset not in records:
                 self._locks.settle(position, AcknowledgeType.GAP, now)  # GAP: there is no record at this offset
             elif is_new:
-                yield Acquired(position, found[offset], count)
+                yield Acquired(position, records[offset], count)
 
     def _acknowledge(self, acks: list[Ack], sent_at: float) -> None:
         epoch, self._epoch = self._epoch, INITIAL_EPOCH
@@ -222,17 +224,15 @@ class Session:
                 self._check(partition.error_code, partition.error_message)
 
     def _on_response(self, acks: list[Ack], codes: dict[int, int], sent_at: float) -> None:
+        """Tell `Locks` which acknowledgements the broker has stored or refused. `codes` has each partition's error code."""
         for partition in {ack.position.partition for ack in acks}:
             partition_acks = [ack for ack in acks if ack.position.partition == partition]
             code = codes.get(partition, ErrorCode.NONE)
             if not code:
                 self._locks.stored(partition_acks, sent_at)
             elif code in _NOT_HELD and self._locks.refused(partition_acks):
-                log.info(
-                    "Lost the lock of offset %d of %s; its task may run twice",
-                    partition_acks[0].position.offset,
-                    self.membership.group,
-                )
+                offset = partition_acks[0].position.offset  # `refused` is true only for a single acknowledgement.
+                log.info("Lost the lock of offset %d of %s; its task may run twice", offset, self.membership.group)
 
     def _check(self, code: int, detail: str | None) -> None:
         check(code, "Read", f"topic and group {self.membership.group}", detail)
@@ -240,12 +240,12 @@ class Session:
 
 def _batches(acks: list[Ack]) -> dict[int, list[AcknowledgementBatch]]:
     """Group acknowledgements by partition, merging consecutive offsets of the same kind into ranges."""
-    found: dict[int, list[AcknowledgementBatch]] = {}
+    batches_by_partition: dict[int, list[AcknowledgementBatch]] = {}
     for ack in sorted(acks, key=lambda ack: ack.position.offset):
         offset, kinds = ack.position.offset, [int(ack.kind)]
-        batches = found.setdefault(ack.position.partition, [])
-        first = offset
+        batches = batches_by_partition.setdefault(ack.position.partition, [])
+        first_offset = offset
         if batches and batches[-1].last_offset == offset - 1 and batches[-1].acknowledge_types == kinds:
-            first = batches.pop().first_offset
-        batches.append(AcknowledgementBatch(first_offset=first, last_offset=offset, acknowledge_types=kinds))
-    return found
+            first_offset = batches.pop().first_offset
+        batches.append(AcknowledgementBatch(first_offset=first_offset, last_offset=offset, acknowledge_types=kinds))
+    return batches_by_partition
