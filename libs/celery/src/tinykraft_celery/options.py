@@ -35,7 +35,7 @@ _RANGES: dict[str, tuple[type, float, float]] = {
 }
 _CHOICES = {"queue_order_strategy": ("round_robin", "priority", "sorted")}
 SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")  # Matches the names of options whose values are masked.
-_SWITCHES = ("create", "priorities", "bindings")
+_SWITCHES = ("create", "priorities", "bindings")  # The boolean options.
 _OWN = (*_SWITCHES, *_RANGES, *_CHOICES)  # This transport's own options.
 # kombu reads these itself, and adds a publisher's retry policy to them. The last two have no effect on this transport.
 _KOMBU_OPTIONS = {
@@ -102,9 +102,9 @@ class Options:
         if parts is None:
             raise BadOption("the broker URL must look like tinykraft://host:9092")
         query = _query(parts["query"] or "")
-        given = {name: value for name, value in (transport_options or {}).items() if value is not None} | query
-        file = _client_file(given.get("client_file"))
-        security = {name: str(value) for name, value in {**file.properties, **given}.items() if is_security_setting(name)}
+        raw_options = {name: value for name, value in (transport_options or {}).items() if value is not None} | query
+        file = _client_file(raw_options.get("client_file"))
+        security = {name: str(value) for name, value in {**file.properties, **raw_options}.items() if is_security_setting(name)}
         if parts["login"]:
             user, _, password = parts["login"].partition(":")
             security |= {"sasl.username": unquote(user), "sasl.password": unquote(password)}
@@ -112,7 +112,7 @@ class Options:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", namespace):
             raise BadOption("the URL's path is a namespace of up to 64 letters, digits, '.', '_' and '-'")
         servers = _servers(parts["servers"] or file.bootstrap_servers or "localhost")
-        values = {name: _value(name, given[name]) for name in _OWN if name in given}
+        values = {name: _value(name, raw_options[name]) for name in _OWN if name in raw_options}
         options = cls(servers, namespace, tuple(sorted(security.items())), **values)
         # Whether each setting of _HARMFUL_WITHOUT is in effect.
         settings = {
@@ -120,34 +120,36 @@ class Options:
             "priorities=false": not options.priorities,
             "security.protocol": "security.protocol" in security,
         }
-        _check_foreign(given, settings)
+        _check_foreign(raw_options, settings)
         return options
 
 
 def without_secrets(url: str, mask: str = "**") -> str:
     """Return the URL with its password and secret options masked, for logs. It also accepts a URL that `parse` refuses."""
-    url = re.sub(rf"([?&]{SECRET.pattern}=)[^&]*", lambda found: found[1] + mask, url)
-    return re.sub(r"(://[^:/?@]*:).*@", lambda found: f"{found[1]}{mask}@", url)
+    url = re.sub(rf"([?&]{SECRET.pattern}=)[^&]*", lambda match: match[1] + mask, url)  # keeps "?name=" or "&name="
+    return re.sub(r"(://[^:/?@]*:).*@", lambda match: f"{match[1]}{mask}@", url)  # keeps "://user:"
 
 
 def _query(text: str) -> dict[str, str]:
     """Parse the URL's query. Unlike `parse_qs` this keeps plus signs, which paths and passwords may contain."""
-    found = {unquote(name): unquote(value) for name, _, value in (pair.partition("=") for pair in text.split("&") if pair)}
+    options = {unquote(name): unquote(value) for name, _, value in (pair.partition("=") for pair in text.split("&") if pair)}
     known = ("client_file", *_OWN)
-    for name in found:
+    for name in options:
         if name not in known and not is_security_setting(name):
-            shown = f" {name}" if re.fullmatch(r"[a-z_.]+", name) else ""
-            raise BadOption(f"the URL has an unknown option{shown}; there are {', '.join(known)}, security.*, sasl.* and ssl.*")
-    return found
+            label = f" {name}" if re.fullmatch(r"[a-z_.]+", name) else ""  # an odd name may be a piece of a password
+            raise BadOption(f"the URL has an unknown option{label}; there are {', '.join(known)}, security.*, sasl.* and ssl.*")
+    return options
 
 
-def _check_foreign(given: Mapping[str, Any], settings: Mapping[str, bool]) -> None:
+def _check_foreign(raw_options: Mapping[str, Any], settings: Mapping[str, bool]) -> None:
     """Refuse the options of other transports if ignoring one of them would do harm, and warn of them otherwise."""
-    foreign = [name for name in given if name not in ("client_file", *_OWN, *_KOMBU_OPTIONS) and not is_security_setting(name)]
-    listed = ", ".join(f"{name} ({_advice(name)})" for name in foreign)
-    problem = f"broker_transport_options has options that tinykraft:// does not have: {listed}"
+    foreign = [
+        name for name in raw_options if name not in ("client_file", *_OWN, *_KOMBU_OPTIONS) and not is_security_setting(name)
+    ]
+    listing = ", ".join(f"{name} ({_advice(name)})" for name in foreign)
+    problem = f"broker_transport_options has options that tinykraft:// does not have: {listing}"
     for pattern, setting in _HARMFUL_WITHOUT.items():
-        if not settings[setting] and any(given[name] and re.fullmatch(pattern, name) for name in foreign):
+        if not settings[setting] and any(raw_options[name] and re.fullmatch(pattern, name) for name in foreign):
             raise BadOption(problem)
     if foreign:
         _warn_once(f"{problem}. They are ignored")
@@ -165,11 +167,11 @@ def _warn_once(text: str) -> None:
     logging.getLogger("tinykraft_celery").warning("%s", text)
 
 
-def _client_file(given: Any) -> ClientFile:
-    if isinstance(given, ClientFile):
-        return given
+def _client_file(source: Any) -> ClientFile:
+    if isinstance(source, ClientFile):
+        return source
     try:
-        return ClientFile.read(given) if given else ClientFile()
+        return ClientFile.read(source) if source else ClientFile()  # a properties file, as for Kafka's --command-config
     except ClientFileError as error:
         raise BadOption(f"client_file: {error}") from None
 
@@ -177,24 +179,24 @@ def _client_file(given: Any) -> ClientFile:
 def _servers(text: str) -> tuple[Address, ...]:
     servers = []
     for server in filter(None, map(str.strip, text.split(","))):
-        found = _SERVER.fullmatch(server)
-        if found is None or not 0 < int(found["port"] or DEFAULT_PORT) < 65536:
+        match = _SERVER.fullmatch(server)
+        if match is None or not 0 < int(match["port"] or DEFAULT_PORT) < 65536:
             raise BadOption("the URL's brokers must be host:port, with commas between; in a password write / as %2F and ? as %3F")
-        servers.append((found["ipv6"] or found["host"], int(found["port"] or DEFAULT_PORT)))
+        servers.append((match["ipv6"] or match["host"], int(match["port"] or DEFAULT_PORT)))
     if not servers:
         raise BadOption("the URL names no broker; write tinykraft://host:9092")
     return tuple(servers)
 
 
-def _value(name: str, given: Any) -> Any:
-    text = str(given).strip().lower()
+def _value(name: str, raw_value: Any) -> Any:
+    text = str(raw_value).strip().lower()
     if name in _SWITCHES:
         if text not in _BOOLEANS:
-            raise BadOption(f"{name}={given} is neither true nor false")
+            raise BadOption(f"{name}={raw_value} is neither true nor false")
         return _BOOLEANS[text]
     if name in _CHOICES:
         if text not in _CHOICES[name]:
-            raise BadOption(f"{name}={given} is none of {', '.join(_CHOICES[name])}")
+            raise BadOption(f"{name}={raw_value} is none of {', '.join(_CHOICES[name])}")
         return text
     kind, least, most = _RANGES[name]
     try:
@@ -202,4 +204,4 @@ def _value(name: str, given: Any) -> Any:
             return kind(text)
     except ValueError:
         pass
-    raise BadOption(f"{name}={given} is not a {'whole ' if kind is int else ''}number from {least} to {most}")
+    raise BadOption(f"{name}={raw_value} is not a {'whole ' if kind is int else ''}number from {least} to {most}")

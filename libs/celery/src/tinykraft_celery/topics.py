@@ -1,6 +1,6 @@
 """The names and settings of the Kafka topics behind Celery's queues and exchanges.
 
-A name is NAMESPACE.KIND.QUEUE, so two queues cannot collide. Each topic of waiting tasks has a share group of the same name.
+A name is NAMESPACE.KIND.QUEUE, so two queues cannot collide. Waiting tasks are read by a share group named like their topic.
 """
 
 import hashlib
@@ -29,8 +29,6 @@ class Topic:
 
 @dataclass(frozen=True)
 class QueueTopics:
-    """The topics of one queue: for its waiting, delayed and dead tasks."""
-
     waiting: dict[int, Topic]  # By priority level. The topics above level 0 are created when a task first needs them.
     delayed: Topic
     dead: Topic
@@ -39,6 +37,7 @@ class QueueTopics:
     def of(cls, options: Options, queue: str) -> "QueueTopics":
         retention = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
         compacted = {"min.compaction.lag.ms": 60_000, "segment.bytes": 64 << 20}
+        # The KIND in the name of each level's topic: queue, queue3, queue6, queue9 and due.
         kinds = {level: f"queue{level or ''}" for level in LEVELS} | {DUE: "due"} if options.priorities else {0: "queue"}
         return cls(
             {level: _topic(options, kind, queue, {"cleanup.policy": "delete", **retention}) for level, kind in kinds.items()},
@@ -68,14 +67,14 @@ def bindings_topic(options: Options) -> Topic:
 
 def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
     """Name a topic. If `name` had to be shortened or had illegal characters, a hash of it keeps the topic's name unique."""
-    legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
-    whole = f"{options.namespace}.{kind}.{legal}"
-    fallback = f"{whole}-{_digest(whole + name)}" if re.search(r"[._]", options.namespace + legal) else ""
-    if legal != name:
-        whole += "-" + _digest(name)
+    legal_name = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
+    topic_name = f"{options.namespace}.{kind}.{legal_name}"
+    fallback = f"{topic_name}-{_digest(topic_name + name)}" if re.search(r"[._]", options.namespace + legal_name) else ""
+    if legal_name != name:
+        topic_name += "-" + _digest(name)
     # retention.bytes is unlimited, because a cluster-wide size limit would delete waiting tasks.
     configs = {**configs, "retention.bytes": -1, "max.message.bytes": size_limit(options)}
-    return Topic(whole, tuple((key, str(value)) for key, value in configs.items()), fallback)
+    return Topic(topic_name, tuple((key, str(value)) for key, value in configs.items()), fallback)
 
 
 def size_limit(options: Options) -> int:

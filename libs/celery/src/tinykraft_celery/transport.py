@@ -56,16 +56,18 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
         # kombu would fail over between the URLs `a;b` (its `alt` and `cycle`). Here they are brokers of one cluster.
+        # A clone of a connection inherits the masked hostname, whose `whole` has all the URLs.
         self.urls: list[str] = getattr(client.hostname, "whole", None) or client.alt or [client.hostname or ""]
-        client.hostname, client.alt, client.cycle = _mask(without_secrets(self.urls[0]), self.urls), [], None
-        self._given = {name: _unmask(value) for name, value in client.transport_options.items()}
+        client.hostname = _mask(without_secrets(self.urls[0]), self.urls)
+        client.alt, client.cycle = [], None  # turns kombu's failover off
+        self._raw_options = {name: _unmask(value) for name, value in client.transport_options.items()}
         client.transport_options = {
-            name: _mask("**", value) if SECRET.fullmatch(name) else value for name, value in self._given.items()
+            name: _mask("**", value) if SECRET.fullmatch(name) else value for name, value in self._raw_options.items()
         }
         self.lasting_queues: set[str] = set()  # The names of the durable queues that the channels have declared.
         self.passing_queues: set[str] = set()  # The names of the temporary queues, which exist only in this process.
         self._process = os.getpid()
-        self._woken = threading.Event()
+        self._woken = threading.Event()  # Wakes `drain_events`, which Celery calls where it runs no event loop.
         self._set_woken: Callable[[], None] = self._woken.set
         # A socket pair that wakes Celery's event loop: the end that the loop watches, the end that `ring` writes to, the loop.
         self._wakeup: tuple[socket.socket, socket.socket, Any] | None = None
@@ -75,7 +77,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         if self.client.ssl:
             raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
         urls = [url if "://" in url else f"tinykraft://{url}" for url in self.urls]
-        parsed = [Options.parse(url, self._given) for url in urls]
+        parsed = [Options.parse(url, self._raw_options) for url in urls]
         return replace(parsed[0], servers=tuple(dict.fromkeys(server for options in parsed for server in options.servers)))
 
     @property
@@ -101,11 +103,11 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def close_connection(self, connection: Any) -> None:
         super().close_connection(connection)
         if self._wakeup is not None:
-            (watched, written, loop), self._wakeup = self._wakeup, None
-            if self._process == os.getpid():  # a child shares the parent's epoll
-                loop.remove(watched)
-            watched.close()
-            written.close()
+            (read_end, write_end, loop), self._wakeup = self._wakeup, None
+            if self._process == os.getpid():  # A forked child shares the parent's epoll, and must not change it.
+                loop.remove(read_end)
+            read_end.close()
+            write_end.close()
         self.shared.leave(self)
 
     def ring(self) -> None:
@@ -114,7 +116,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             self._set_woken()
             if wakeup := self._wakeup:
                 with suppress(OSError):
-                    wakeup[1].send(b"!")
+                    _, write_end, _ = wakeup
+                    write_end.send(b"!")
 
     def _deliver_one(self) -> bool:
         return any(channel.deliver_one() for channel in list(self.channels))
@@ -132,17 +135,17 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:
         if self._wakeup is None:
-            watched, written = socket.socketpair()
-            watched.setblocking(False)
-            written.setblocking(False)
-            self._wakeup = watched, written, loop
-        loop.add_reader(self._wakeup[0], self._on_wakeup, self._wakeup[0])
+            read_end, write_end = socket.socketpair()
+            read_end.setblocking(False)
+            write_end.setblocking(False)
+            self._wakeup = read_end, write_end, loop
+        loop.add_reader(self._wakeup[0], self._on_wakeup, self._wakeup[0])  # the reading end, also passed to the callback
         self._woken.clear()
         self.ring()
 
-    def _on_wakeup(self, watched: socket.socket) -> None:
+    def _on_wakeup(self, read_end: socket.socket) -> None:
         with suppress(BlockingIOError):
-            watched.recv(4096)
+            read_end.recv(4096)
         self._woken.clear()
         until = time.monotonic() + TURN_S
         try:
@@ -153,4 +156,4 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             raise
         except Exception:  # noqa: BLE001 - one odd message must not end the worker
             log.exception("The worker could not take a message")
-        self.ring()
+        self.ring()  # More messages may be waiting, so have the event loop call this again.

@@ -38,8 +38,6 @@ class ControllerChanged:
 
 @dataclass(frozen=True)
 class PartitionCreated:
-    """A new partition."""
-
     topic: str
     partition: int
 
@@ -85,16 +83,12 @@ class GroupStateChanged:
 
 @dataclass(frozen=True)
 class MemberJoined:
-    """A consumer joined the group."""
-
     group: str
     member: Member
 
 
 @dataclass(frozen=True)
 class MemberLeft:
-    """A consumer left the group."""
-
     group: str
     member: Member
 

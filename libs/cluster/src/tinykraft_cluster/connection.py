@@ -134,8 +134,6 @@ class Connection(asyncio.Protocol):
         if output and self._transport is not None:
             self._transport.write(b"".join(output))
 
-    # Cached encoding and decoding.
-
     def _encode(self, message: Message, version: int) -> list[Buffer]:
         if message.API_KEY in LOGIN_KEYS:
             return codec.encode(message, version)
@@ -145,11 +143,11 @@ class Connection(asyncio.Protocol):
         if len(frame) > CACHED_RESPONSE_BYTES_MAX or cls.API_KEY in LOGIN_KEYS:
             return codec.decode(cls, version, frame, start)
         key = cls, version, bytes(frame[start:])
-        found = self._responses.pop(key, None) or codec.decode(cls, version, frame, start)
-        self._responses[key] = found
+        message = self._responses.pop(key, None) or codec.decode(cls, version, frame, start)
+        self._responses[key] = message  # Reinserting keeps the least recently used key first.
         if len(self._responses) > RESPONSES_CACHED:
             del self._responses[next(iter(self._responses))]
-        return cast(M, found)
+        return cast(M, message)
 
 
 async def refresh(security: ClientSecurity) -> None:

@@ -33,13 +33,14 @@ def plain(value: object) -> Json:
 def cluster_of(found: Json) -> Cluster:
     """Rebuild a snapshot from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
-        cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
+        cluster_id, quorum, groups_complete, brokers, partitions, groups, *newer_fields = found
         # Snapshots of earlier releases have no fields for transactions or share groups.
-        transactions, transactions_complete = later[:2] or ([], False)
-        (share_groups,) = later[2:] or ([],)
+        transactions, transactions_complete = newer_fields[:2] or ([], False)
+        (share_groups,) = newer_fields[2:] or ([],)
         return Cluster(
             cluster_id,
-            {row[0]: Broker(*row) for row in brokers},
+            {row[0]: Broker(*row) for row in brokers},  # The first field of a broker, group or transaction is its id.
+            # The fields of a quorum are its leader, its epoch and its voters.
             None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*row) for row in quorum[2])),
             {
                 # `rest` has the remaining fields of `Partition`, from `log_start` on.
@@ -56,10 +57,10 @@ def cluster_of(found: Json) -> Cluster:
         raise ValueError(f"this is no cluster: {error}") from error
 
 
-def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *later: Json) -> Group:
-    """Rebuild a group from its row. `later` has the group's type and epoch, which rows of earlier releases lack."""
-    found = tuple(_member(*row) for row in _frozen(members)), tuple(_position(*row) for row in positions)
-    return Group(group_id, state, coordinator, *found, *later)
+def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *newer_fields: Json) -> Group:
+    """Rebuild a group from its row. `newer_fields` has the group's type and epoch, which rows of earlier releases lack."""
+    group_members = tuple(_member(*row) for row in _frozen(members))
+    return Group(group_id, state, coordinator, group_members, tuple(_position(*row) for row in positions), *newer_fields)
 
 
 def change_of(found: Json) -> Change:
@@ -74,6 +75,6 @@ def change_of(found: Json) -> Change:
         raise ValueError(f"this is no change: {error}") from error
 
 
-def _frozen(found: Json) -> Json:
+def _frozen(value: Json) -> Json:
     """Convert nested lists to tuples. The type is checked before recursing, because most elements are not lists."""
-    return tuple([_frozen(element) if type(element) is list else element for element in found]) if type(found) is list else found
+    return tuple([_frozen(element) if type(element) is list else element for element in value]) if type(value) is list else value

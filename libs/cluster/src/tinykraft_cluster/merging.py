@@ -1,7 +1,7 @@
 """Merges the responses of a Kafka cluster's brokers into the partitions, groups and transactions of one snapshot.
 
 The functions are pure, so `snapshots` caches their results. `seen` is the cluster's metadata, a `Report` is what one broker knows
-beyond that, and a `Place` is a partition and an offset.
+beyond that, and a `Place` is a partition and an offset. `Coordinated` is a group as its coordinator reports it.
 """
 
 from collections.abc import Mapping
@@ -45,40 +45,40 @@ def led_by(node_id: int, seen: Overview) -> tuple[TopicPartition, ...]:
 
 
 def may_be_moving(seen: Overview) -> bool:
-    """Return whether a reassignment can be in progress. It completes at the latest when all replicas are in the ISR."""
+    """Return whether a reassignment can be in progress. One completes once all replicas are in the ISR, so some must not be."""
     return not all(partition.in_sync for partition in seen.partitions.values())
 
 
 def with_reassignments(seen: Overview, reassignments: Reassignments) -> Overview:
     """Mark the partitions being reassigned. `reassignments` was queried at another time, so entries that conflict are ignored."""
-    moving = {
+    moving_partitions = {
         key: replace(partition, adding=adding, removing=removing)
         for key, (adding, removing) in reassignments.items()
         if (partition := seen.partitions.get(key)) is not None
         and not partition.in_sync
         and {*adding, *removing} <= {*partition.replicas}
     }
-    return replace(seen, partitions=seen.partitions | moving)
+    return replace(seen, partitions=seen.partitions | moving_partitions)
 
 
 def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Partition]:
-    """Add each leader's offsets to its partitions. A broker that has hung may still report those that it led before."""
+    """Add offsets to each partition, only from its current leader: a broker that has hung may report those it led before."""
     by_node: dict[int | None, Report] = {report.node_id: report for report in reports}
-    found = {}
+    partitions = {}
     for key, partition in sorted(seen.partitions.items()):
         report = by_node.get(partition.leader)
         if report is None:
-            found[key] = partition
+            partitions[key] = partition
         else:
             stable = report.ends if report.stable is None else report.stable
-            found[key] = _with_range(partition, report.starts.get(key), report.ends.get(key), stable.get(key))
-    return found
+            partitions[key] = _with_range(partition, report.starts.get(key), report.ends.get(key), stable.get(key))
+    return partitions
 
 
 @lru_cache(PARTITIONS_CACHED)
 def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
     """Return the partition with these offsets. The cache keeps unchanged partitions identical, which makes comparing fast."""
-    # The last stable offset was queried later than `log_end`, so it may be higher.
+    # The last stable offset was queried later than `log_end`, so it may be higher. Cap it at `log_end`.
     last_stable = None if last_stable is None or log_end is None else min(last_stable, log_end)
     return replace(partition, log_start=log_start, log_end=log_end, last_stable=last_stable)
 
@@ -96,30 +96,28 @@ def has_all_transactions(partitions: Mapping[TopicPartition, Partition], *report
 def _is_covered(partitions: Mapping[TopicPartition, Partition], topic: str, reports: list[Report]) -> bool:
     """Return whether the leader of each partition of `topic` has a report, with an end offset for that partition."""
     ends = {report.node_id: report.ends for report in reports}
-    coordinated = {key: partition.leader for key, partition in partitions.items() if partition.topic == topic}
-    return all(leader in ends and key in ends[leader] for key, leader in coordinated.items())
+    leaders = {key: partition.leader for key, partition in partitions.items() if partition.topic == topic}
+    return all(leader in ends and key in ends[leader] for key, leader in leaders.items())
 
 
 def with_transactions(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Transaction]:
     """Return the open transactions by id, ignoring a broker that has hung and does not know that it was replaced."""
     coordinators = {partition.leader for partition in partitions.values() if partition.topic == TRANSACTIONS_TOPIC}
-    found = [transaction for report in reports if report.node_id in coordinators for transaction in report.opened.transactions]
-    return {
-        transaction.transactional_id: transaction
-        for transaction in sorted(found, key=lambda transaction: transaction.transactional_id)
-    }
+    transactions = [entry for report in reports if report.node_id in coordinators for entry in report.opened.transactions]
+    transactions.sort(key=lambda transaction: transaction.transactional_id)
+    return {transaction.transactional_id: transaction for transaction in transactions}
 
 
 def next_records(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[int, list[Place]]:
     """Return, by leader, the place of the first uncommitted record of each group and partition with lag."""
-    found: dict[int, list[Place]] = {}
+    places: dict[int, list[Place]] = {}
     for report in reports:
         for group in report.groups or ():
             for key, committed in group.committed.items():
                 partition = partitions.get(key)
                 if partition is not None and partition.leader is not None and committed < (partition.log_end or 0):
-                    found.setdefault(partition.leader, []).append(_next_record(partition, committed))
-    return found
+                    places.setdefault(partition.leader, []).append(_next_record(partition, committed))
+    return places
 
 
 def _next_record(partition: Partition, committed: int) -> Place:
@@ -131,8 +129,8 @@ def with_groups(
     partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float], *reports: Report
 ) -> dict[str, Group]:
     """Return the consumer groups by id. `ages` has the age in seconds of the record at each place of `next_records`."""
-    found = _coordinated(partitions, reports)
-    return {name: _group(group, node_id, partitions, ages) for name, (group, node_id) in found if group.type != SHARE}
+    groups = _coordinated(partitions, reports)
+    return {name: _group(group, node_id, partitions, ages) for name, (group, node_id) in groups if group.type != SHARE}
 
 
 def with_share_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Group]:
@@ -148,9 +146,9 @@ def _coordinated(
 ) -> list[tuple[str, tuple[Coordinated, int]]]:
     """Return each group with the id of its coordinator, sorted by group id."""
     coordinators = {partition.leader for partition in partitions.values() if partition.topic == OFFSETS_TOPIC}
-    # A broker that has hung reports its former groups until it learns that they have moved, so current coordinators override it.
-    ordered = sorted(reports, key=lambda report: report.node_id in coordinators)
-    return sorted({group.group_id: (group, report.node_id) for report in ordered for group in report.groups or ()}.items())
+    # A broker that has hung may still report its former groups. Current coordinators sort last, so their entries win.
+    sorted_reports = sorted(reports, key=lambda report: report.node_id in coordinators)
+    return sorted({group.group_id: (group, report.node_id) for report in sorted_reports for group in report.groups or ()}.items())
 
 
 def with_skips(
@@ -158,14 +156,14 @@ def with_skips(
 ) -> dict[str, Group]:
     """Exclude markers and aborted records from the lag. `skips` maps a group's next place to the offset after them."""
 
-    def skipping(position: Position) -> Position:
+    def with_skip(position: Position) -> Position:
         partition = partitions.get((position.topic, position.partition))
         if partition is None or position.committed is None or (place := _next_record(partition, position.committed)) not in skips:
             return position
-        position = replace(position, skipped=skips[place] - place[1])
+        position = replace(position, skipped=skips[place] - place[1])  # place[1] is the offset before skipping
         return replace(position, seconds_behind=0.0) if position.lag == 0 else position
 
-    return {name: replace(group, positions=tuple(map(skipping, group.positions))) for name, group in groups.items()}
+    return {name: replace(group, positions=tuple(map(with_skip, group.positions))) for name, group in groups.items()}
 
 
 def _group(
@@ -176,7 +174,8 @@ def _group(
     positions = []
     for key in sorted(group.committed.keys() | owners.keys()):
         committed, partition, owner = group.committed.get(key), partitions.get(key), owners.get(key)
-        log_end, age = None if partition is None else partition.log_end, None
+        log_end = None if partition is None else partition.log_end
+        age = None
         if partition is not None and committed is not None and log_end is not None:
             age = ages.get(_next_record(partition, committed)) if committed < log_end else 0.0
         member, host = (None, None) if owner is None else (owner.member_id, owner.host)

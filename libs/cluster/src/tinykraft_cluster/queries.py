@@ -116,28 +116,28 @@ class Coordinated:
 async def overview(connection: Connection) -> Overview:
     try:
         return await _described(connection)
-    except RequestUnsupported:
-        found = await connection.ask(MetadataRequest(topics=None), MetadataResponse, version_max=METADATA_VERSION)
-        return connection.cache.of(_from_metadata, found)
+    except RequestUnsupported:  # Older brokers have only the Metadata API.
+        metadata = await connection.ask(MetadataRequest(topics=None), MetadataResponse, version_max=METADATA_VERSION)
+        return connection.cache.of(_from_metadata, metadata)
 
 
 async def _described(connection: Connection) -> Overview:
     """Query the metadata with the APIs of Kafka 4.0, which include fenced brokers and eligible leader replicas."""
-    found, page = await asyncio.gather(
+    cluster, page = await asyncio.gather(
         connection.ask(DESCRIBE_CLUSTER, DescribeClusterResponse),
         connection.ask(DESCRIBE_PARTITIONS, DescribeTopicPartitionsResponse),
     )
-    _check(found.error_code)
+    _check(cluster.error_code)
     pages = [page]
     while page.next_cursor is not None:
         page = await connection.ask(DescribeTopicPartitionsRequest(cursor=page.next_cursor), DescribeTopicPartitionsResponse)
         pages.append(page)
-    return connection.cache.of(_from_descriptions, found, *pages)
+    return connection.cache.of(_from_descriptions, cluster, *pages)
 
 
-def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPartitionsResponse) -> Overview:
+def _from_descriptions(cluster: DescribeClusterResponse, *pages: DescribeTopicPartitionsResponse) -> Overview:
     brokers = {
-        node.broker_id: Broker(node.broker_id, node.host, node.port, node.is_fenced, rack=node.rack) for node in found.brokers
+        node.broker_id: Broker(node.broker_id, node.host, node.port, node.is_fenced, rack=node.rack) for node in cluster.brokers
     }
     partitions = [
         _partition(topic.name or "", str(topic.topic_id), partition)
@@ -145,11 +145,13 @@ def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPart
         for topic in page.topics
         for partition in topic.partitions
     ]
-    return Overview(found.cluster_id, brokers, {(partition.topic, partition.index): partition for partition in partitions})
+    return Overview(cluster.cluster_id, brokers, {(partition.topic, partition.index): partition for partition in partitions})
 
 
-def _from_metadata(found: MetadataResponse) -> Overview:
-    brokers = {node.node_id: Broker(node.node_id, node.host, node.port, fenced=False, rack=node.rack) for node in found.brokers}
+def _from_metadata(metadata: MetadataResponse) -> Overview:
+    brokers = {
+        node.node_id: Broker(node.node_id, node.host, node.port, fenced=False, rack=node.rack) for node in metadata.brokers
+    }
     partitions = {
         (topic.name or "", partition.partition_index): Partition(
             topic.name or "",
@@ -160,10 +162,10 @@ def _from_metadata(found: MetadataResponse) -> Overview:
             tuple(sorted(partition.isr_nodes)),
             topic_id=str(topic.topic_id),
         )
-        for topic in found.topics
+        for topic in metadata.topics
         for partition in topic.partitions
     }
-    return Overview(found.cluster_id or "", brokers, partitions)
+    return Overview(metadata.cluster_id or "", brokers, partitions)
 
 
 def _partition(topic: str, topic_id: str, partition: DescribeTopicPartitionsResponsePartition) -> Partition:
@@ -183,20 +185,20 @@ async def quorum(connection: Connection) -> Quorum:
     """Describe the metadata quorum. Brokers forward this to the active controller, and may wait while there is none."""
     response = await connection.ask(DESCRIBE_QUORUM, DescribeQuorumResponse)
     _check(response.error_code)
-    found = response.topics[0].partitions[0]
-    _check(found.error_code)
+    state = response.topics[0].partitions[0]
+    _check(state.error_code)
     # The leader's log end, from which the lag of each voter is measured.
-    end = max((voter.log_end_offset for voter in found.current_voters if voter.replica_id == found.leader_id), default=0)
+    end = max((voter.log_end_offset for voter in state.current_voters if voter.replica_id == state.leader_id), default=0)
     voters = [
         Voter(
             voter.replica_id,
             voter.log_end_offset,
             max(0, end - voter.log_end_offset),
-            uuid_to_base64(voter.replica_directory_id) if voter.replica_directory_id.int else "",
+            uuid_to_base64(voter.replica_directory_id) if voter.replica_directory_id.int else "",  # all zeros means none
         )
-        for voter in found.current_voters
+        for voter in state.current_voters
     ]
-    return Quorum(found.leader_id, found.leader_epoch, tuple(sorted(voters, key=lambda voter: voter.node_id)))
+    return Quorum(state.leader_id, state.leader_epoch, tuple(sorted(voters, key=lambda voter: voter.node_id)))
 
 
 async def reassignments(connection: Connection) -> Reassignments:
@@ -228,10 +230,10 @@ async def offsets(
 
 
 def _offsets_request(partitions: Sequence[TopicPartition], timestamp: int, isolation: int) -> ListOffsetsRequest:
-    asked: Mapping[str, list[ListOffsetsPartition]] = defaultdict(list)
+    by_topic: Mapping[str, list[ListOffsetsPartition]] = defaultdict(list)
     for name, index in partitions:
-        asked[name].append(ListOffsetsPartition(partition_index=index, timestamp=timestamp))
-    topics = [ListOffsetsTopic(name=name, partitions=parts) for name, parts in asked.items()]
+        by_topic[name].append(ListOffsetsPartition(partition_index=index, timestamp=timestamp))
+    topics = [ListOffsetsTopic(name=name, partitions=parts) for name, parts in by_topic.items()]
     return ListOffsetsRequest(replica_id=CONSUMER, isolation_level=isolation, topics=topics)
 
 
@@ -250,27 +252,28 @@ async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Na
     `expected` has the ids from the previous call. They are described without waiting for the list, which saves a round trip
     unless the list has changed.
     """
-    listed, *details = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_describe(connection, expected))
-    _check(listed.error_code)
-    names = connection.cache.of(_names, listed)
+    listing, *details = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_describe(connection, expected))
+    _check(listing.error_code)
+    names = connection.cache.of(_names, listing)
     if names != expected:
         details = await asyncio.gather(*_describe(connection, names))
-    return names, connection.cache.of(_coordinated, listed, *details) if details else ()
+    return names, (connection.cache.of(_coordinated, listing, *details) if details else ())
 
 
-def _names(listed: ListGroupsResponse) -> Names:
-    found = _listed(listed)
+def _names(listing: ListGroupsResponse) -> Names:
+    listed_groups = _listed(listing)
     classic, consumer, share = (
-        tuple(group.group_id for group in found if group.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
+        tuple(group.group_id for group in listed_groups if group.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
     )
     return Names((*classic, *consumer), classic, consumer, share)
 
 
-def _listed(listed: ListGroupsResponse) -> list[Coordinated]:
-    """Convert the listed groups. One that only commits offsets has no protocol, and before Kafka 3.8 none has a type."""
+def _listed(listing: ListGroupsResponse) -> list[Coordinated]:
+    """Return the listed consumer and share groups, still without members and offsets. Others, e.g. Connect's, are left out."""
+    # Before Kafka 3.8 no group has a type, so it counts as classic. A group that only commits offsets has the protocol "".
     return [
         Coordinated(group.group_id, group.group_state, (), {}, kind)
-        for group in listed.groups
+        for group in listing.groups
         if (kind := group.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE)
         or (kind == CLASSIC and group.protocol_type in (PROTOCOL_TYPE, ""))
     ]
@@ -278,17 +281,17 @@ def _listed(listed: ListGroupsResponse) -> list[Coordinated]:
 
 def _describe(connection: Connection, names: Names) -> list[Awaitable[Any]]:
     """Send the requests for the groups' offsets, and for the members of each type of group."""
-    asked: list[Awaitable[Any]] = []
+    responses: list[Awaitable[Any]] = []
     if names.all:
         request: Request = connection.cache.of(_positions_request, names.all)
-        asked.append(connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION))
+        responses.append(connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION))
     if names.classic:
-        asked.append(connection.ask(connection.cache.of(_members_request, names.classic), DescribeGroupsResponse))
+        responses.append(connection.ask(connection.cache.of(_members_request, names.classic), DescribeGroupsResponse))
     if names.consumer:
-        asked.append(connection.ask(connection.cache.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
+        responses.append(connection.ask(connection.cache.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
     if names.share:
-        asked.append(connection.ask(connection.cache.of(_share_groups_request, names.share), ShareGroupDescribeResponse))
-    return asked
+        responses.append(connection.ask(connection.cache.of(_share_groups_request, names.share), ShareGroupDescribeResponse))
+    return responses
 
 
 def _positions_request(names: Iterable[str]) -> OffsetFetchRequest:
@@ -307,20 +310,20 @@ def _share_groups_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
     return ShareGroupDescribeRequest(group_ids=list(names))
 
 
-def _coordinated(listed: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
+def _coordinated(listing: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
     """Merge the list of groups with their members and offsets. A consumer group that was deleted meanwhile is left out."""
     # A description's state replaces the listed one, because it matches the members and may be newer.
-    found = {group.group_id: group for group in _listed(listed)}
+    by_id = {group.group_id: group for group in _listed(listing)}
     committed: dict[str, dict[TopicPartition, int]] = {}
     for response in responses:
         if isinstance(response, OffsetFetchResponse):
             committed = _committed(response)
         else:
-            found |= {group_id: replace(found[group_id], **fields) for group_id, fields in _described_groups(response)}
+            by_id |= {group_id: replace(by_id[group_id], **fields) for group_id, fields in _described_groups(response)}
     return tuple(
         replace(group, committed=committed.get(name, {}))
-        for name, group in found.items()
-        if name in committed or group.type == SHARE
+        for name, group in by_id.items()
+        if name in committed or group.type == SHARE  # share groups commit no offsets
     )
 
 
@@ -330,7 +333,7 @@ def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, A
         if group.error_code in NOT_DESCRIBED:
             continue
         _check(group.error_code)
-        if isinstance(group, DescribedGroup):
+        if isinstance(group, DescribedGroup):  # a classic group
             yield group.group_id, {"state": group.group_state, "members": tuple(map(_member, group.members))}
         else:
             members = tuple(
@@ -346,25 +349,25 @@ def _assigned(topics: Iterable[Any]) -> tuple[TopicPartition, ...]:
 
 def _member(member: DescribedGroupMember) -> Member:
     assignment: list[TopicPartition] = []
-    # A client wrote these bytes, and the broker does not validate them.
+    # A client wrote these bytes, and the broker does not validate them. Malformed ones count as no assignment.
     with contextlib.suppress(MalformedMessage):
         assignment = decode_assignment(member.member_assignment)
     return Member(member.member_id, member.client_id, member.client_host, tuple(assignment))
 
 
 def _committed(response: OffsetFetchResponse) -> dict[str, dict[TopicPartition, int]]:
-    found = {}
+    by_group = {}
     for group in response.groups:
         if group.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
             continue
         _check(group.error_code)
-        found[group.group_id] = {
+        by_group[group.group_id] = {
             (topic.name, partition.partition_index): partition.committed_offset
             for topic in group.topics
             for partition in topic.partitions
             if partition.committed_offset >= 0
         }
-    return found
+    return by_group
 
 
 def _check(code: int) -> None:

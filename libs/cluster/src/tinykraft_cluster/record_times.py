@@ -40,49 +40,49 @@ async def read_at(
     connection: Connection, places: Iterable[Place], find: Callable[[PartitionData, int], T | None], isolation: int
 ) -> dict[Place, T | None]:
     """Fetch the batches at each place, and return what `find` extracts from them. While that is None, fetch again."""
-    left, found = sorted(set(places)), dict[Place, T | None]()
+    open_places = sorted(set(places))
+    results: dict[Place, T | None] = {}
     for partition_bytes in PARTITION_BYTES:
-        before = len(left) + 1
-        while 0 < len(left) < before:  # until nothing is left, or a request made no progress
-            before = len(left)
-            await _read(connection, left, found, find, _request(left, partition_bytes, isolation))
-    return found | dict.fromkeys(left)
+        previous_count = len(open_places) + 1
+        while 0 < len(open_places) < previous_count:  # until nothing is left, or a request made no progress
+            previous_count = len(open_places)
+            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation))
+    return results | dict.fromkeys(open_places)  # Places that were never answered map to None.
 
 
 async def _read(
     connection: Connection,
-    left: list[Place],
-    found: dict[Place, T | None],
+    open_places: list[Place],
+    results: dict[Place, T | None],
     find: Callable[[PartitionData, int], T | None],
     request: FetchRequest,
 ) -> None:
-    """Send one request, store its results in `found`, and remove answered and failed places from `left`."""
-    asked = {(topic.topic, wanted.partition): wanted.fetch_offset for topic in request.topics for wanted in topic.partitions}
+    """Send one request, store its results in `results`, and remove answered and failed places from `open_places`."""
+    offsets = {(topic.topic, entry.partition): entry.fetch_offset for topic in request.topics for entry in topic.partitions}
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
     for topic in response.responses:
         for data in topic.partitions:
             partition = topic.topic, data.partition_index
-            place = partition, asked[partition]
+            place = partition, offsets[partition]
             try:
-                value = find(data, place[1])
-            except KafkaError:
-                # A corrupt batch, or a codec that is not supported.
+                value = find(data, offsets[partition])
+            except KafkaError:  # a corrupt batch, or a codec that is not supported
                 value = None
             if value is not None:
-                found[place] = value
+                results[place] = value
             if value is not None or data.error_code != ErrorCode.NONE:
-                left.remove(place)
+                open_places.remove(place)
 
 
 def _request(places: list[Place], partition_bytes: int, isolation: int) -> FetchRequest:
-    asked: dict[TopicPartition, int] = {}
+    offsets: dict[TopicPartition, int] = {}
     for partition, offset in places:
-        asked.setdefault(partition, offset)  # the lowest offset of each partition; the others wait for a later request
+        offsets.setdefault(partition, offset)  # the lowest offset of each partition; the others wait for a later request
     topics: dict[str, list[FetchPartition]] = defaultdict(list)
-    for (topic, index), offset in asked.items():
+    for (topic, index), offset in offsets.items():
         topics[topic].append(FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=partition_bytes))
-    wanted = [FetchTopic(topic=topic, partitions=partitions) for topic, partitions in topics.items()]
-    return FetchRequest(max_bytes=RESPONSE_BYTES, isolation_level=isolation, topics=wanted)
+    fetch_topics = [FetchTopic(topic=topic, partitions=partitions) for topic, partitions in topics.items()]
+    return FetchRequest(max_bytes=RESPONSE_BYTES, isolation_level=isolation, topics=fetch_topics)
 
 
 def bytes_of(answer: PartitionData) -> bytes | bytearray | memoryview:

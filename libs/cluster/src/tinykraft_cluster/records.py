@@ -79,7 +79,7 @@ class Excerpt:
     outcomes: Mapping[int, Outcome] = field(default_factory=dict)
 
 
-_Found = deque[tuple[Record | Unreadable | Marker, BatchHeader]]
+_Entries = deque[tuple[Record | Unreadable | Marker, BatchHeader]]  # Each record with the header of its batch.
 
 
 async def before(
@@ -93,27 +93,28 @@ async def before(
     log_start, log_end = await _range(connection, partition)
     end = log_end if offset is None else max(log_start, min(offset, log_end))
     size, is_narrowed = count, False
-    found: _Found = deque(maxlen=count)
+    entries: _Entries = deque(maxlen=count)
+    # Read the last `size` offsets. Narrow the range if it has too many bytes, and widen it if it has too few records.
     for _ in range(RANGES_MAX):
         start = max(log_start, end - size)
-        found.clear()
-        if not await _collect(connection, partition, range(start, end), found, with_markers=with_transactions):
+        entries.clear()
+        if not await _collect(connection, partition, range(start, end), entries, with_markers=with_transactions):
             size, is_narrowed = max(1, size // NARROWER), True
-        elif len(found) >= count or start == log_start or is_narrowed:
+        elif len(entries) >= count or start == log_start or is_narrowed:  # A narrowed range is not widened again.
             break
         else:
             size *= WIDER
-    excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in found))
+    excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in entries))
     if not with_transactions:
         return excerpt
     last_stable = min(log_end, await _offset(connection, partition, LATEST, READ_COMMITTED))
-    batches = {record.offset: header for record, header in found if header.is_transactional and not header.is_control}
+    batches = {record.offset: header for record, header in entries if header.is_transactional and not header.is_control}
     outcomes = await _outcomes(connection, partition, set(batches.values()), range(last_stable, log_end))
     return replace(
         excerpt,
         last_stable=last_stable,
-        producers={at: header.producer_id for at, header in batches.items()},
-        outcomes={at: outcomes[header] for at, header in batches.items()},
+        producers={record_offset: header.producer_id for record_offset, header in batches.items()},
+        outcomes={record_offset: outcomes[header] for record_offset, header in batches.items()},
     )
 
 
@@ -122,8 +123,8 @@ async def offset_at(connection: Connection, partition: TopicPartition, timestamp
 
     Raises KafkaError if the broker does not lead the partition.
     """
-    found = await _offset(connection, partition, timestamp_ms)
-    return found if found >= 0 else None
+    offset = await _offset(connection, partition, timestamp_ms)
+    return offset if offset >= 0 else None
 
 
 async def since(connection: Connection, partition: TopicPartition, offset: int) -> AsyncIterator[Record]:
@@ -145,57 +146,57 @@ async def _range(connection: Connection, partition: TopicPartition) -> tuple[int
 
 async def _offset(connection: Connection, partition: TopicPartition, timestamp: int, isolation: int = READ_UNCOMMITTED) -> int:
     """Look up an offset with ListOffsets. Raises KafkaError if this broker does not lead the partition."""
-    found = await offsets(connection, [partition], timestamp, isolation)
-    if partition not in found:
+    by_partition = await offsets(connection, [partition], timestamp, isolation)
+    if partition not in by_partition:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    return found[partition]
+    return by_partition[partition]
 
 
 async def _collect(
-    connection: Connection, partition: TopicPartition, wanted: range, found: _Found, *, with_markers: bool
+    connection: Connection, partition: TopicPartition, span: range, entries: _Entries, *, with_markers: bool
 ) -> bool:
-    """Append the records in a range of offsets to `found`, and return whether the whole range was read."""
-    reached = wanted.start
-    async for header, batch in _batches(connection, partition, wanted):
-        if header.base_offset < wanted.stop and (with_markers or not header.is_control):
-            found.extend(
+    """Append the records in a range of offsets to `entries`, and return whether the whole range was read."""
+    position = span.start
+    async for header, batch in _batches(connection, partition, span):
+        if header.base_offset < span.stop and (with_markers or not header.is_control):
+            entries.extend(
                 (record, header)
                 for record in _decode_batch(header, batch)
-                if wanted.start <= _last(record) and record.offset < wanted.stop
+                if span.start <= _last(record) and record.offset < span.stop
             )
-        reached = header.next_offset
-    return reached >= wanted.stop
+        position = header.next_offset
+    return position >= span.stop
 
 
 async def _outcomes(
     connection: Connection, partition: TopicPartition, batches: set[BatchHeader], unstable: range
 ) -> dict[BatchHeader, Outcome]:
     """Find each batch's outcome: from the leader's aborted list below the last stable offset, and from markers above it."""
-    found: dict[BatchHeader, Outcome] = {}
-    for wanted in sorted(batches):
-        if wanted.base_offset < unstable.start and wanted not in found:
-            for header, is_aborted in batches_of(await _fetch(connection, partition, wanted.base_offset, READ_COMMITTED)):
+    outcomes: dict[BatchHeader, Outcome] = {}
+    for target in sorted(batches):  # One fetch usually decides several batches, which are then not fetched again.
+        if target.base_offset < unstable.start and target not in outcomes:
+            for header, is_aborted in batches_of(await _fetch(connection, partition, target.base_offset, READ_COMMITTED)):
                 if header in batches:
-                    found[header] = Outcome.ABORTED if is_aborted else Outcome.COMMITTED
-    left = {header for header in batches if header.base_offset in unstable}
-    reached = min((header.base_offset for header in left), default=unstable.stop)
-    async for header, batch in _batches(connection, partition, range(reached, unstable.stop)):
-        reached = header.next_offset
-        if (marker := read_marker(batch, header)) is not None:
-            ended = {
+                    outcomes[header] = Outcome.ABORTED if is_aborted else Outcome.COMMITTED
+    open_batches = {header for header in batches if header.base_offset in unstable}
+    position = min((header.base_offset for header in open_batches), default=unstable.stop)
+    async for header, batch in _batches(connection, partition, range(position, unstable.stop)):
+        position = header.next_offset
+        if (marker := read_marker(batch, header)) is not None:  # A marker decides its producer's earlier batches.
+            ended_batches = {
                 pending
-                for pending in left
+                for pending in open_batches
                 if pending.producer_id == header.producer_id and pending.base_offset < header.base_offset
             }
-            found |= dict.fromkeys(ended, Outcome.COMMITTED if marker.committed else Outcome.ABORTED)
-            left -= ended
-        if not left:
+            outcomes |= dict.fromkeys(ended_batches, Outcome.COMMITTED if marker.committed else Outcome.ABORTED)
+            open_batches -= ended_batches
+        if not open_batches:
             break
-    for header in left:
+    for header in open_batches:
         # Without a marker up to the log's end, a transaction is open. The one at the last stable offset is open by definition.
-        if reached >= unstable.stop or header.base_offset == unstable.start:
-            found[header] = Outcome.OPEN
-    return dict.fromkeys(batches, Outcome.UNKNOWN) | found
+        if position >= unstable.stop or header.base_offset == unstable.start:
+            outcomes[header] = Outcome.OPEN
+    return dict.fromkeys(batches, Outcome.UNKNOWN) | outcomes
 
 
 def _last(record: Record | Unreadable | Marker) -> int:
@@ -203,28 +204,29 @@ def _last(record: Record | Unreadable | Marker) -> int:
 
 
 async def _batches(
-    connection: Connection, partition: TopicPartition, wanted: range
+    connection: Connection, partition: TopicPartition, span: range
 ) -> AsyncIterator[tuple[BatchHeader, memoryview]]:
-    """Yield the batches in a range, up to READ_BYTES_MAX. If its last offsets are missing, the next batch is included."""
-    position, left = wanted.start, READ_BYTES_MAX
-    while position < wanted.stop and left > 0:
+    """Yield the batches in a range, up to READ_BYTES_MAX. If compaction removed its end, the next batch is yielded too."""
+    position, bytes_left = span.start, READ_BYTES_MAX
+    while position < span.stop and bytes_left > 0:
         records = bytes_of(await _fetch(connection, partition, position))
-        before_this = position
+        fetch_offset = position
         for header, batch in iter_batches(records):
             yield header, batch
             position = header.next_offset
-            if position >= wanted.stop:
+            if position >= span.stop:
                 return
-        if position == before_this:
+        if position == fetch_offset:  # the response had no whole batch
             return
-        left -= len(records)
+        bytes_left -= len(records)
 
 
 async def _fetch(
     connection: Connection, partition: TopicPartition, offset: int, isolation: int = READ_UNCOMMITTED
 ) -> PartitionData:
-    asked = FetchPartition(partition=partition[1], fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
-    topics = [FetchTopic(topic=partition[0], partitions=[asked])]
+    topic, index = partition
+    fetch_partition = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
+    topics = [FetchTopic(topic=topic, partitions=[fetch_partition])]
     request = FetchRequest(max_bytes=FETCH_BYTES, isolation_level=isolation, topics=topics)
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
     result = response.responses[0].partitions[0]
@@ -239,7 +241,7 @@ def _decode_batch(header: BatchHeader, batch: memoryview) -> Iterator[Record | U
         return
     try:
         if not header.is_control:
-            yield from list(iter_records(batch, header, BATCH_BYTES_MAX))
+            yield from list(iter_records(batch, header, BATCH_BYTES_MAX))  # decodes all first: a damaged batch yields no record
         elif (marker := read_marker(batch, header)) is not None:
             yield Marker(header.base_offset, header.max_timestamp, header.producer_id, marker.committed)
     except KafkaError as error:

@@ -37,34 +37,37 @@ class Skips:
     def ask(
         self, behind: Mapping[int, list[Place]], partitions: Mapping[TopicPartition, Partition], to: Callable[[int], Conversation]
     ) -> list["asyncio.Task[None]"]:
-        """Scan only at the places in `behind` (by leader id; `to` gives that leader's connection). Return the tasks to await."""
+        """Continue the scans at the places in `behind` (by leader id), forget all others, and return the tasks to await.
+
+        `to` returns the connection to a leader. A scan ends at a readable record, and pauses at the last stable offset.
+        """
         self._reached = {place: self._reached.get(place, Reached(place[1])) for places in behind.values() for place in places}
-        asked = []
+        tasks = []
         for leader, places in behind.items():
             # Maps each place whose scan is unfinished to the place at which that scan continues.
             starts = {
-                place: (place[0], reached.offset)
-                for place in places
-                if not (reached := self._reached[place]).is_record and reached.offset < (partitions[place[0]].last_stable or 0)
+                (key, offset): (key, scan.offset)
+                for key, offset in places
+                if not (scan := self._reached[key, offset]).is_record and scan.offset < (partitions[key].last_stable or 0)
             }
             if starts:
-                asked += self._asking[leader].ask(partial(to(leader).ask, partial(self._read, starts)))
-        return asked
+                tasks += self._asking[leader].ask(partial(to(leader).ask, partial(self._read, starts)))
+        return tasks
 
     def known(self) -> dict[Place, int]:
         """Return the places that have offsets to skip, each with the offset after them."""
-        return {place: reached.offset for place, reached in self._reached.items() if reached.offset > place[1]}
+        return {(key, offset): scan.offset for (key, offset), scan in self._reached.items() if scan.offset > offset}
 
     def close(self) -> None:
         for query in self._asking.values():
             query.close()
 
     async def _read(self, starts: Mapping[Place, Place], connection: Connection) -> None:
-        found = await read_at(connection, starts.values(), _reach, READ_COMMITTED)
+        results = await read_at(connection, starts.values(), _reach, READ_COMMITTED)  # applies `_reach` to a fetch at each place
         for place, start in starts.items():
-            if start in found and place in self._reached:
-                # A batch that is too large to fetch cannot be a marker.
-                self._reached[place] = found[start] or Reached(start[1], is_record=True)
+            if start in results and place in self._reached:
+                # None means that the batch is too large to fetch. A marker never is, so the scan ends there.
+                self._reached[place] = results[start] or Reached(start[1], is_record=True)
 
 
 def _reach(response: PartitionData, offset: int) -> Reached | None:

@@ -21,6 +21,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from types import TracebackType
 from typing import Any, Self
 
@@ -49,8 +50,8 @@ __all__ = [
 ]
 
 RESPONSE_TIMEOUT_SECONDS = 1.0  # The values shown for a hanging broker can be this old.
-# How long a snapshot waits for a broker that has responded before, and (GUIDE) for the broker that provides the metadata.
-SOFT_TIMEOUT_SECONDS, GUIDE_SECONDS = 0.15, 0.25
+SOFT_TIMEOUT_SECONDS = 0.15  # How long a repeated snapshot waits for a broker before it uses that broker's last response.
+GUIDE_SECONDS = 0.25  # How long the broker that provides the metadata may take before all brokers are asked for it.
 RECENT_SECONDS = 3.0  # For this long after a snapshot, its responses may stand in for those of a slow broker.
 # Log start offsets and a healthy quorum seldom change. They are queried this often, and whenever the metadata has changed.
 SELDOM_SECONDS = 3.0
@@ -113,15 +114,15 @@ class Watch:
         self._reports: dict[int, Newest[Report]] = defaultdict(Newest)
         self._quorum: Newest[Quorum] = Newest()
         self._reassignments: Newest[Reassignments] = Newest()
-        # A second connection to that broker, because a query that it forwards to the controller blocks its connection.
+        # A second connection to the metadata source, because a query that is forwarded to the controller blocks its connection.
         self._quorum_source: Conversation | None = None
         # The timestamps of records in ms, or None for those that cannot be read: the queries by leader, and all their results.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
         self._timestamps: dict[Place, int | None] = {}
         self._skips = Skips()  # Finds the transaction markers and aborted records, which do not count as lag.
-        self._cache = IdentityCache()
+        self._cache = IdentityCache()  # `of(f, *args)` is `f(*args)`, cached by the identity of the arguments.
         self._snapshot_at = -math.inf
-        # When everything was last queried, and the metadata at that time.
+        # When the values that seldom change (SELDOM_SECONDS) were last queried too, and the metadata at that time.
         self._asked_all_at = -math.inf
         self._asked_all_of: Overview | None = None
         self._soft_timeout: float | None = None  # None means waiting until every query has ended.
@@ -187,26 +188,26 @@ class Watch:
 
     async def _first_overview(self) -> Overview:
         """Query all known brokers. The first one that responds gets the metadata requests from now on."""
-        known = [self._conversation(address) for address in {*self._bootstrap, *self._conversations}]
-        asked = {asyncio.create_task(conversation.ask(queries.overview)): conversation for conversation in known}
+        conversations = [self._conversation(address) for address in {*self._bootstrap, *self._conversations}]
+        tasks = {asyncio.create_task(conversation.ask(queries.overview)): conversation for conversation in conversations}
         failures: list[NoResponse] = []
-        left = set(asked)
+        pending_tasks = set(tasks)
         try:
-            while left:
-                done, left = await asyncio.wait(left, return_when=asyncio.FIRST_COMPLETED)
+            while pending_tasks:
+                done, pending_tasks = await asyncio.wait(pending_tasks, return_when=asyncio.FIRST_COMPLETED)
                 for task in done:
                     try:
                         metadata = task.result()
                     except NoResponse as error:
                         failures.append(error)
                     else:
-                        self._metadata_source = asked[task]
+                        self._metadata_source = tasks[task]
                         return metadata
         finally:
-            for task in left:
+            for task in pending_tasks:
                 task.cancel()
             # Await the finished tasks too, because asyncio logs any exception that was never retrieved.
-            await asyncio.gather(*asked, return_exceptions=True)
+            await asyncio.gather(*tasks, return_exceptions=True)
         self._metadata_source = None
         raise NoResponse(
             "; ".join(map(str, failures)),
@@ -236,27 +237,27 @@ class Watch:
         asks_all = metadata is not self._asked_all_of or time.monotonic() - self._asked_all_at >= SELDOM_SECONDS
         if asks_all:
             self._asked_all_at, self._asked_all_of = time.monotonic(), metadata
-        asked = []
+        tasks = []
         if asks_all or not self._is_healthy():
-            asked = self._quorum.ask(partial(self._quorum_conversation().ask, queries.quorum))
+            tasks = self._quorum.ask(partial(self._quorum_conversation().ask, queries.quorum))
         if self._cache.of(merging.may_be_moving, metadata):
-            asked += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
+            tasks += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
         else:
             self._reassignments.result = None
         if self._soft_timeout is not None:
             # Do not wait for the quorum, which nobody describes while there is no controller. The next snapshot uses the result.
-            asked = []
+            tasks = []
         for node_id, broker in metadata.brokers.items():
-            newest = self._reports[node_id]
+            report_query = self._reports[node_id]
             led = self._cache.of(merging.led_by, node_id, metadata)
             query = _report(
-                node_id, led, newest.result, asks_all=asks_all, with_transactions=merging.knows_transactions(metadata)
+                node_id, led, report_query.result, asks_all=asks_all, with_transactions=merging.knows_transactions(metadata)
             )
-            task = newest.ask(partial(self._to(broker).ask, query))
+            new_tasks = report_query.ask(partial(self._to(broker).ask, query))
             # A broker that is known to hang is queried again, but only a first snapshot waits for it.
-            if not newest.hangs or self._soft_timeout is None:
-                asked += task
-        await self._wait(asked)
+            if not report_query.hangs or self._soft_timeout is None:
+                tasks += new_tasks
+        await self._wait(tasks)
         results = [self._reports[node_id].result for node_id in sorted(metadata.brokers)]
         return [report for report in results if report is not None]
 
@@ -275,10 +276,10 @@ class Watch:
             self._quorum_source = Conversation(self._metadata_source.address, self._timeout_seconds, lambda: None, self._security)
         return self._quorum_source
 
-    async def _wait(self, asked: list["asyncio.Task[None]"]) -> None:
+    async def _wait(self, tasks: list["asyncio.Task[None]"]) -> None:
         """Wait for the queries: until all have ended in a first snapshot, and for SOFT_TIMEOUT_SECONDS in later ones."""
-        if asked:
-            await asyncio.wait(asked, timeout=self._soft_timeout)
+        if tasks:
+            await asyncio.wait(tasks, timeout=self._soft_timeout)
 
     async def _ages(
         self,
@@ -288,45 +289,47 @@ class Watch:
         skips: Mapping[Place, int],
     ) -> dict[Place, float]:
         """Return the age in seconds of the next record at each place. Known timestamps are not fetched again."""
-        after_skips = {place: (place[0], skips.get(place, place[1])) for places in behind.values() for place in places}
-        records = {place: record for place, record in after_skips.items() if record[1] < (partitions[record[0]].log_end or 0)}
-        wanted = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
-        asked = []
-        for leader, places in wanted.items():
-            new = [place for place in places if place not in self._timestamps]
-            if new:
-                asked += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, _times(new)))
-        await self._wait(asked)
+        # Map each place to that of its next readable record, which follows any skipped offsets. Leave it out if there is none.
+        after_skips = {(key, offset): (key, skips.get((key, offset), offset)) for key, offset in chain(*behind.values())}
+        records = {place: (key, start) for place, (key, start) in after_skips.items() if start < (partitions[key].log_end or 0)}
+        by_leader = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
+        tasks = []
+        for leader, places in by_leader.items():
+            new_places = [place for place in places if place not in self._timestamps]
+            if new_places:
+                tasks += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, _times(new_places)))
+        await self._wait(tasks)
         for newest in self._times.values():
             self._timestamps |= newest.result or {}
-        self._timestamps = {
-            place: self._timestamps.get(place) for places in wanted.values() for place in places if place in self._timestamps
+        self._timestamps = {  # Forget the timestamps that no group needs any more.
+            place: self._timestamps.get(place) for places in by_leader.values() for place in places if place in self._timestamps
         }
         now_ms = time.time() * 1000
         times = {place: self._timestamps.get(record) for place, record in records.items()}
-        return {place: max(0.0, (now_ms - at) / 1000) for place, at in times.items() if at is not None}
+        return {place: max(0.0, (now_ms - timestamp) / 1000) for place, timestamp in times.items() if timestamp is not None}
 
 
 def _report(
     node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, asks_all: bool, with_transactions: bool
 ) -> Query[Report]:
     """Return the query for one broker's report. Without `asks_all`, it reuses the values of `last` that rarely change."""
-    known = None if asks_all else last
+    previous = None if asks_all else last  # the report whose values may be reused
 
     async def log_starts(connection: Connection) -> Mapping[TopicPartition, int]:
-        if known is not None and known.starts.keys() == set(led):
-            return known.starts
+        if previous is not None and previous.starts.keys() == set(led):
+            return previous.starts
         return await queries.offsets(connection, led, EARLIEST)
 
     async def last_stable(connection: Connection, ends: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int] | None:
-        if known is not None and known.stable == ends:
-            return known.stable
+        if previous is not None and previous.stable == ends:  # No log has grown, and none had an open transaction.
+            return previous.stable
         return await queries.offsets(connection, led, LATEST, READ_COMMITTED)
 
     async def opened(connection: Connection, ends: Mapping[TopicPartition, int]) -> Opened:
-        logs = [key for key in led if key[0] == TRANSACTIONS_TOPIC]
-        is_quiet = known is not None and known.opened is NONE_OPEN and all(known.ends.get(key) == ends.get(key) for key in logs)
-        return NONE_OPEN if is_quiet or not logs else await open_transactions(connection, node_id)
+        logs = [(topic, index) for topic, index in led if topic == TRANSACTIONS_TOPIC]
+        if previous and previous.opened is NONE_OPEN and all(previous.ends.get(key) == ends.get(key) for key in logs):
+            return NONE_OPEN  # None was open, and no transaction log has grown since.
+        return await open_transactions(connection, node_id) if logs else NONE_OPEN
 
     async def ask(connection: Connection) -> Report:
         starts, ends, (names, groups) = await asyncio.gather(
@@ -335,8 +338,8 @@ def _report(
             _groups(connection, NO_NAMES if last is None else last.names),
         )
         # Query these after the ends: an older last stable offset would make every growing log seem to have an open transaction.
-        more = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
-        return connection.cache.of(Report, node_id, starts, ends, names, groups, *more)
+        extras = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
+        return connection.cache.of(Report, node_id, starts, ends, names, groups, *extras)
 
     return ask
 
@@ -344,8 +347,7 @@ def _report(
 async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple[Coordinated, ...] | None]:
     try:
         return await queries.groups(connection, expected)
-    except KafkaError:
-        # The broker is still loading its groups.
+    except KafkaError:  # The broker is still loading its groups.
         return NO_NAMES, None
 
 

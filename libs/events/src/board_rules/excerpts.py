@@ -16,7 +16,7 @@ LENGTH_MAX = 200
 # reply to a quotation and the end of a strike-through may be anywhere.
 READ_MAX = 4 * LENGTH_MAX
 NEEDS_REST = (">", "~~")
-SEQUENCE_MAX = 16  # The most code points in one emoji.
+SEQUENCE_MAX = 16  # The most code points in one emoji. Unused here; it is kept for importers.
 WORD_MAX = 40  # A longer run without white space may be a sentence, in a script that has no spaces.
 NUMBER_WORDS_MAX = 6  # A number may be several words, as in "+82 10 1234 5678".
 ELLIPSIS, LINE_BREAK = "…", " ¶ "
@@ -28,8 +28,8 @@ _THAI = "\u0e00"  # The scripts that are written without spaces, and emoji, have
 _ADDRESS = re.compile(r"://|www\.|\.[a-z]{2,6}\b|\]\(")  # A sign of a URL or a Markdown link.
 # A line that begins with `>`, perhaps after a list marker. As on the rendered pages, >_< and the arrow >>> are not quotations.
 _QUOTATION = re.compile(r"""(?: {0,3}|\s*+(?:[-*+]|\d{1,3}[.)])\s++)(?!>>> )>++(?:\s|[^\W_]|- |["'“‘*`\[]|$)""")
-_QUOTATION_MARK = re.compile(r"^(\s*+(?:(?:[-*+]|\d{1,3}[.)])\s++)?)>")
-_FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")  # A code fence (1), and the text after it (2).
+_QUOTATION_MARK = re.compile(r"^(\s*+(?:(?:[-*+]|\d{1,3}[.)])\s++)?)>")  # The `>`, after any indentation and list marker.
+_FENCE = re.compile(r"\s*+(?P<fence>`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(?P<rest>.*)")  # A code fence, and the text after it.
 _TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")  # The line below a table's header, such as |---|---|.
 _NUMBER_START = re.compile(r"(?:[-+] ?)?\d")
 # Group 1 is the path of an uploaded picture. Escapes and inline code match too, so that a picture inside them is skipped.
@@ -57,12 +57,12 @@ def excerpt(text: str) -> str:
     This is the field `excerpt` of the REST API. If it is cut at the full length, it lacks the ellipsis; `with_ellipsis` adds it.
     """
     beginning = text[:READ_MAX]
-    if len(beginning) == READ_MAX and not any(mark in beginning for mark in NEEDS_REST):
+    if len(beginning) == READ_MAX and not any(mark in beginning for mark in NEEDS_REST):  # Drop the rest unread.
         text = f"{beginning[: boundary(beginning, READ_MAX - 1)] or beginning} {ELLIPSIS}"
     line = one_line(shorten_quotations(list(_first_lines(text)), LENGTH_MAX))
-    _, part, mark = window(line, 0, LENGTH_MAX + len(f" {ELLIPSIS}"))
+    _, part, suffix = window(line, 0, LENGTH_MAX + len(f" {ELLIPSIS}"))
     # Leave out a plain ellipsis if `with_ellipsis` will add it later, so that the text can use the whole length.
-    return part if mark.strip() == ELLIPSIS and with_ellipsis(part) != part else cut(line)
+    return part if suffix.strip() == ELLIPSIS and with_ellipsis(part) != part else cut(line)
 
 
 def _first_lines(markdown: str) -> Iterator[Line]:
@@ -71,7 +71,7 @@ def _first_lines(markdown: str) -> Iterator[Line]:
     for line in lines_of(markdown):
         yield line
         own_lines += bool(not line.is_quoted and _inline(line).strip())
-        if own_lines > LENGTH_MAX:
+        if own_lines > LENGTH_MAX:  # Each of these lines adds at least one character.
             return
 
 
@@ -80,7 +80,7 @@ def first_picture(markdown: str) -> str | None:
     if "](/pictures/" not in markdown:
         return None
     lines = (line.text for line in lines_of(markdown) if not (line.is_code or line.is_quoted))
-    return next((found[1] for line in lines for found in _CODE_OR_PICTURE.finditer(line) if found[1]), None)
+    return next((match[1] for line in lines for match in _CODE_OR_PICTURE.finditer(line) if match[1]), None)
 
 
 def with_ellipsis(stored: str) -> str:
@@ -102,10 +102,10 @@ def lines_of(markdown: str) -> Iterator[Line]:
         marks = _FENCE.match(line)
         if fence:
             yield Line(line, is_code=True)
-            fence = "" if marks and marks[1].startswith(fence) and not marks[2].strip() else fence
+            fence = "" if marks and marks["fence"].startswith(fence) and not marks["rest"].strip() else fence  # a closing fence
         # People mostly type tildes as decoration, so they open a code block only if a closing fence follows.
-        elif marks and index < (len(lines) - 1 if marks[1][0] == "`" else last_tildes):
-            fence = marks[1]
+        elif marks and index < (len(lines) - 1 if marks["fence"][0] == "`" else last_tildes):
+            fence = marks["fence"]
             yield Line(line, is_code=True)
         else:
             # A lone line that begins with >> is an arrow, and one like `> text <` is emphasis. Neither is a quotation.
@@ -125,23 +125,23 @@ def shorten_quotations(lines: list[Line], limit: int) -> list[Line]:
         return lines
     room = (limit - sum(_length(group) for group in groups if not group[0].is_quoted)) // quotations
     room -= _length([_OMITTED])
-    shortened, left, is_cut = list[Line](), room, False  # `left` is the room that the current quotation still has.
+    result, room_left, is_cut = list[Line](), room, False  # `room_left` is that of the current quotation.
     for line in lines:
         if not line.text.strip():
-            if shortened and shortened[-1].text.strip():
-                shortened.append(line)
+            if result and result[-1].text.strip():
+                result.append(line)
         elif not line.is_quoted:
-            shortened.append(line)
-            left, is_cut = room, False
+            result.append(line)
+            room_left, is_cut = room, False
         elif is_cut:
             continue
-        elif len(line.text) <= left:
-            shortened.append(line)
-            left -= _length([line])
+        elif len(line.text) <= room_left:
+            result.append(line)
+            room_left -= _length([line])
         else:
-            part, is_cut = cut(line.text, max(0, left)), True
-            shortened.append(Line(part, is_quoted=True) if ">" in part else _OMITTED)
-    return shortened
+            part, is_cut = cut(line.text, max(0, room_left)), True
+            result.append(Line(part, is_quoted=True) if ">" in part else _OMITTED)  # The cut may have lost the `>`.
+    return result
 
 
 def _length(lines: list[Line]) -> int:
@@ -165,9 +165,10 @@ def _inline(line: Line) -> str:
     if not line.is_code:
         return "" if _TABLE_RULE.fullmatch(line.text) else line.text
     marks = _FENCE.match(line.text)
-    # A single word after a fence is the name of the language, and not code.
-    code = (line.text if marks is None else marks[2] if " " in marks[2].strip() else "").strip()
-    return code and (f"`` {code} ``" if "`" in code else f"`{code}`")
+    code = (line.text if marks is None else marks["rest"]).strip()
+    if not code or (marks and " " not in code):  # A single word after a fence is the name of the language, and not code.
+        return ""
+    return f"`` {code} ``" if "`" in code else f"`{code}`"
 
 
 def _joined(lines: Iterable[str]) -> str:
@@ -190,33 +191,34 @@ def window(text: str, begin: int, limit: int = LENGTH_MAX) -> tuple[str, str, st
     Prefix and suffix have an ellipsis where text is left out. They also open and close any span (see `_spans`) that was cut.
     """
     end = len(text) if len(text) - begin <= limit else begin + boundary(text[begin:], max(0, limit - len(f" {ELLIPSIS}")))
-    if end - begin == len(text):
+    if end - begin == len(text):  # the whole text fits
         return "", text, ""
     part, spans = text[begin:end].rstrip(), sorted(_spans(text))
-    before = "".join(opening for start, stop, opening, _ in spans if start < begin < stop) + ELLIPSIS if begin else ""
+    prefix = "".join(opening for start, stop, opening, _ in spans if start < begin < stop) + ELLIPSIS if begin else ""
     if end == len(text):
-        return before, part, ""
+        return prefix, part, ""
     closings = "".join(closing for start, stop, _, closing in reversed(spans) if start < begin + len(part) < stop)
-    return before, part, (" " if part and text[begin + len(part)].isspace() else "") + ELLIPSIS + closings
+    space = " " if part and text[begin + len(part)].isspace() else ""  # no space if the cut is inside a word
+    return prefix, part, space + ELLIPSIS + closings
 
 
 def _spans(text: str) -> Iterator[tuple[int, int, str, str]]:
     """Yield the start, the end and the two marks of each outermost quotation, strike-through and piece of code."""
-    opened: dict[str, int] = {}
-    depth = 0
-    for found in _MARK.finditer(text):
-        mark, before, after = found[0], text[found.start() - 1 : found.start()], text[found.end() : found.end() + 1]
+    starts: dict[str, int] = {}  # Where each mark that is still open began.
+    depth = 0  # of nested quotations
+    for match in _MARK.finditer(text):
+        mark, before, after = match[0], text[match.start() - 1 : match.start()], text[match.end() : match.end() + 1]
         if mark == "“":
             depth += 1
-            opened.setdefault(mark, found.start())
+            starts.setdefault(mark, match.start())
         elif mark == "”":
             if depth == 1:
-                yield opened.pop("“"), found.end(), "“", "”"
+                yield starts.pop("“"), match.end(), "“", "”"
             depth = max(0, depth - 1)
-        elif mark in opened and (mark != "~~" or before.strip()):
-            yield opened.pop(mark), found.end(), mark, mark
-        elif mark in ("`", "``", "```") or (mark == "~~" and after.strip() and not before.isalnum()):
-            opened.setdefault(mark, found.start())
+        elif mark in starts and (mark != "~~" or before.strip()):  # A closing ~~ cannot follow a space.
+            yield starts.pop(mark), match.end(), mark, mark
+        elif mark in ("`", "``", "```") or (mark == "~~" and after.strip() and not before.isalnum()):  # ~~ must begin a word
+            starts.setdefault(mark, match.start())
 
 
 def boundary(text: str, position: int) -> int:
@@ -224,8 +226,8 @@ def boundary(text: str, position: int) -> int:
     start = position
     while start and not text[position].isspace() and not text[start - 1].isspace():
         start -= 1
-    if position - start > WORD_MAX and (inside := _boundary_in_run(text, start, position)):
-        return inside
+    if position - start > WORD_MAX and (cut_in_run := _boundary_in_run(text, start, position)):
+        return cut_in_run
     # Cutting "3 million" after "3" would change its meaning, so an excerpt never ends with a number.
     for word in reversed(text[:start].rsplit(None, NUMBER_WORDS_MAX)[-NUMBER_WORDS_MAX:]):
         if len(word) > WORD_MAX or not any(map(str.isdigit, word)) or _ADDRESS.search(word):
@@ -238,7 +240,7 @@ def _boundary_in_run(text: str, start: int, position: int) -> int:
     """Return an index at which a long run without whitespace can be cut, or 0 if there is none."""
     address = _ADDRESS.search(text, start, position + WORD_MAX)
     ends = range(min(position, address.start()) if address else position, start, -1)
-    for end in ends:
+    for end in ends:  # Scripts without spaces can be cut after any character, except next to a number.
         before, after = text[end - 1], text[end]
         if before >= _THAI and not before.isnumeric() and not after.isnumeric() and not _splits_grapheme(text, end):
             return end
@@ -251,6 +253,6 @@ def _splits_grapheme(text: str, position: int) -> bool:
     """Whether a cut at `position` would split one visible character, such as a flag, an emoji or a letter with an accent."""
     before, after = text[position - 1], text[position]
     if after in _FLAG_LETTERS:
-        return (position - len(text[:position].rstrip(_FLAG_LETTERS))) % 2 == 1
+        return (position - len(text[:position].rstrip(_FLAG_LETTERS))) % 2 == 1  # inside a pair of flag letters
     is_joining = before == "\u200d" or unicodedata.combining(before) == _VIRAMA
     return is_joining or bool(_JOINS.match(after)) or unicodedata.category(after).startswith("M")

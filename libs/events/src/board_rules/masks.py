@@ -34,7 +34,7 @@ _LITERAL = re.compile(
     """,
     re.VERBOSE,
 )
-# People type a backtick as an apostrophe. The pattern also matches code spans, so that their closing backticks are not masked.
+# A backtick typed as an apostrophe, or (group `code`) a code span, which is matched so that its closing backtick is not masked.
 _APOSTROPHE_OR_CODE = re.compile(
     r"""
       (?<=[A-Za-z]) `(?=(?i:[sdmt]|re|ve|ll)(?![A-Za-z`]))                    # I`m
@@ -45,22 +45,23 @@ _APOSTROPHE_OR_CODE = re.compile(
     """,
     re.VERBOSE,
 )
-# Signs of a Windows path, such as \dir, C:\ or \*.txt.
+# Signs of a Windows path, in this order: \dir, C:\, %HOME%\_x or ..\.., a Korean folder before \_, and \*.txt.
 _PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]|[가-힣]\\_|\\\*\.\w")
 _WORD = re.compile(r"\S+")
 
 
 def mask(text: str) -> str:
     """Return the text with its literal punctuation masked, ready for a Markdown parser."""
-    lines = _UPLOAD_LABEL.sub(_keep_escapes, _ANY_MASK.sub("\N{REPLACEMENT CHARACTER}", text)).split("\n")
+    text = _ANY_MASK.sub("\N{REPLACEMENT CHARACTER}", text)  # or `unmask` would turn typed noncharacters into punctuation
+    lines = _UPLOAD_LABEL.sub(_keep_escapes, text).split("\n")
     text = "\n".join(_WORD.sub(_mask_path, line) if _PATH.search(line) else line for line in lines)
-    text = _LITERAL.sub(lambda found: masked(found[0]), text)
-    text = _APOSTROPHE_OR_CODE.sub(lambda found: found["code"] or masked(found[0]), text)
-    return re.sub(f"{_KEPT}(.)", lambda found: "\\" + unmask(found[1]), text)
+    text = _LITERAL.sub(lambda match: masked(match[0]), text)
+    text = _APOSTROPHE_OR_CODE.sub(lambda match: match["code"] or masked(match[0]), text)  # code spans stay as they are
+    return re.sub(f"{_KEPT}(.)", lambda match: "\\" + unmask(match[1]), text)  # restores the escapes of upload labels
 
 
 def _keep_escapes(label: re.Match[str]) -> str:
-    return re.sub(_ESCAPE, lambda found: _KEPT + masked(found[1]), label[0])
+    return re.sub(_ESCAPE, lambda match: _KEPT + masked(match[1]), label[0])
 
 
 def masked(text: str) -> str:

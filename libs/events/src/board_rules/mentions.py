@@ -31,12 +31,12 @@ _JAPANESE_OR_CHINESE_ENDING = re.compile("さん|さま|くん|ちゃん|[はが
 _EUROPEAN = "\u0386-\u0556\u0561-\u0587"  # Greek, Cyrillic and Armenian.
 _LATIN = f"{LATIN_LETTERS}0-9Ａ-Ｚａ-ｚ０-９"
 WORD = f"[{_LATIN}가-힣_＿－-]"  # A Latin letter, a digit, a Hangul syllable, `_` or `-`.
-# After a Latin letter, an `@` is part of an e-mail address or a version. After a backslash, it is escaped.
+# An `@` that can begin a mention: not after a European letter or a digit (an e-mail address, a version), nor after a backslash.
 _AT = rf"(?<![{_LATIN}{_EUROPEAN}@＠\\])(?<![{_LATIN}][_+%-])[@＠]"
 MENTION = re.compile(rf"{_AT}(?P<word>{WORD}++)(?P<host>\.[a-z]{{2}})?")  # `host` is the start of a domain suffix, such as .co.
 # A letter, followed by letters, marks, the punctuation of names, and single spaces.
 _PHRASE = rf"(?=[^\W\d_]){_LETTER}(?:{_LETTER}|[{_MARKS}{NAME_PUNCTUATION}.'’()＿－-]| (?={_LETTER}|\()){{1,{WORD_MAX - 1}}}"
-# An `@` and everything that could belong to a name and its suffix, regardless of what precedes it.
+# For the pages: an `@` and everything that could belong to a name and its suffix, regardless of what precedes it.
 CANDIDATE = re.compile(f"[@＠]({_PHRASE})")
 # A mention in running text. The lookahead skips e-mail addresses such as 민지@example.com, even if a member has that name.
 _IN_PROSE = re.compile(rf"{_AT}(?!(?<=[^\W\x00-\x7f].)[A-Za-z0-9_-]++\.[a-z]{{2}})({_PHRASE})")
@@ -79,10 +79,10 @@ def words_in(text: str) -> list[str]:
     if "@" not in text and "＠" not in text:
         return []
     # Imported texts are not normalized. Only Hangul is composed, because NFC is quadratic on stacked combining marks.
-    prose = _JAMO.sub(lambda found: unicodedata.normalize("NFC", found[0]), prose_of(text))
+    prose = _JAMO.sub(lambda match: unicodedata.normalize("NFC", match[0]), prose_of(text))
     words: dict[str, None] = {}
-    for found in _IN_PROSE.finditer(_BEHIND_A_NAME.sub(r"\1 ", prose)):
-        words[fold(found[1])[:WORD_MAX]] = None
+    for match in _IN_PROSE.finditer(_BEHIND_A_NAME.sub(r"\1 ", prose)):
+        words[fold(match[1])[:WORD_MAX]] = None
         if len(words) == WORDS_MAX:
             break
     return list(words)
@@ -97,18 +97,19 @@ def names_in(word: str) -> list[str]:
 def _may_follow(name: str, rest: str) -> bool:
     """Whether a mention can end after `name`, because `rest` is a separator or a suffix, and not more of a longer name."""
     splits_a_letter = bool(rest) and (rest[0] in _JOINERS or unicodedata.category(rest[0]).startswith("M"))
-    if splits_a_letter or name[-1] in " (" or (name.isascii() and _DOMAIN.match(rest)):
+    if splits_a_letter or name[-1] in " (" or (name.isascii() and _DOMAIN.match(rest)):  # as in "@ann (" and "@example.com"
         return False
     if name[-1] != ")" and re.match(_LETTER, rest) and not re.match(WORD, rest):
         return _may_follow_in_another_script(name, rest)
-    ending = found[0] if (found := _REST_OF_WORD.match(rest)) else ""
-    if name[-1] == ")" or _KNOWN_ENDING.fullmatch(ending):
+    ending = match[0] if (match := _REST_OF_WORD.match(rest)) else ""
+    if name[-1] == ")" or _KNOWN_ENDING.fullmatch(ending):  # Anything may follow "Ann (HR)". An empty ending matches too.
         return True
-    if not _HANGUL.match(ending):
+    if not _HANGUL.match(ending):  # More Latin letters or digits make a longer name: @anna is not ann.
         return False
-    if not _HANGUL.match(name[-1]):
+    if not _HANGUL.match(name[-1]):  # Hangul after a name in another script is a suffix or the next word.
         return True
-    # Any two unknown syllables count as a title. A single one makes another name: 민지수님 is Minjisu, and never 민지 (Minji).
+    # Two or more unknown syllables count as a title, unless they make a verb. A single one, alone or before a known suffix,
+    # makes another name: 민지수님 is Minjisu, and never 민지 (Minji). The argument 1 skips the ending's first syllable.
     return not _VERB_ENDING.match(ending) and bool(_HANGUL.match(ending, 1)) and not _KNOWN_ENDING.fullmatch(ending, 1)
 
 
@@ -117,7 +118,7 @@ def _may_follow_in_another_script(name: str, rest: str) -> bool:
     if not _UNSPACED.match(rest):
         # A script with spaces continues the name (Иванов, Ivanov, is not Иван, Ivan), unless the name is in an Asian script.
         return bool(_HANGUL.match(name[-1]) or _UNSPACED.match(name[-1]))
-    if not _UNSPACED.match(name[-1]) or _JAPANESE_OR_CHINESE_ENDING.match(rest):
+    if not _UNSPACED.match(name[-1]) or _JAPANESE_OR_CHINESE_ENDING.match(rest):  # The script changes, or a suffix follows.
         return True
     # As in Korean, two characters are the next word, and a single one makes another name: 王伟明 is never 王伟.
     return bool(_UNSPACED.match(rest, 1)) and not _JAPANESE_OR_CHINESE_ENDING.match(rest, 1)

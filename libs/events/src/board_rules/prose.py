@@ -14,7 +14,7 @@ _FENCE = re.compile(r"[\s>]*+(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?P<marks>`{3,}+(?!.*`
 _ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")  # The marker of a list item.
 _BACKTICKS = re.compile("`+")
 _HANGUL = re.compile("[가-힣]")
-_STRING_OR_COMMENT = re.compile(r"""(["']).*|(?:#|//).*""")
+_STRING_OR_COMMENT = re.compile(r"""(["']).*|(?:#|//).*""")  # Code may have Korean in these, so they do not count as prose.
 # Consecutive lines that begin with `>`, perhaps after list markers.
 _QUOTATION = re.compile(r"(?:^[ \t]*+(?:(?:[-*+]|\d{1,9}[.)])[ \t]++)*+>.*\n?)++", re.MULTILINE)
 
@@ -27,12 +27,14 @@ def prose_of(text: str) -> str:
 def _paragraphs(text: str) -> Iterator[str]:
     """Yield the paragraphs of the text, leaving out fenced and indented code blocks."""
     lines: list[str] = []
-    fence, is_in_list, last_tildes, position = "", False, text.rfind("~~~"), 0  # `fence` opened the current code block.
+    fence = ""  # The marks that opened the current code block, if any.
+    is_in_list = False
+    last_tildes, position = text.rfind("~~~"), 0  # Indexes into the text. `position` is the end of the current line.
     for line in text.splitlines(keepends=True):
         position += len(line)
         marks = _FENCE.match(line)
         if fence:
-            fence = "" if marks and marks["marks"].startswith(fence) and not marks["rest"].strip() else fence
+            fence = "" if marks and marks["marks"].startswith(fence) and not marks["rest"].strip() else fence  # a closing fence
         # People mostly type tildes as decoration, so they open a code block only if a closing fence follows.
         elif marks and (marks["marks"][0] == "`" or position <= last_tildes):
             fence = marks["marks"]
@@ -41,7 +43,7 @@ def _paragraphs(text: str) -> Iterator[str]:
             is_in_list = bool(_ITEM.match(line)) or (is_in_list and (bool(lines) or line[0].isspace()))
             lines.append(line)
             continue
-        yield "".join(lines)
+        yield "".join(lines)  # A blank line or a line of code ends the paragraph.
         lines = []
     yield "".join(lines)
 
@@ -61,12 +63,12 @@ def _without_spans(paragraph: str) -> str:
     """Remove quotations and inline code. A code span ends at the next run of as many backticks as it began with."""
     paragraph = _QUOTATION.sub(_unless_arrow, mask(paragraph))  # `mask` hides literal punctuation, as in >_< and I`m.
     runs = list(_BACKTICKS.finditer(paragraph))
-    last = {run[0]: run.start() for run in runs}  # A run opens a span only if an equal run follows.
-    kept, start, opened = [], 0, ""
+    last_starts = {run[0]: run.start() for run in runs}  # A run opens a span only if an equal run follows.
+    pieces, start, opener = [], 0, ""  # The pieces of prose, where the next piece starts, and the backticks of the open span.
     for run in runs:
-        if run[0] == opened:
-            start, opened = run.end(), ""
-        elif not opened and run.start() < last[run[0]] and not paragraph.endswith("\\", 0, run.start()):
-            kept.append(paragraph[start : run.start()])
-            opened = run[0]
-    return unmask("\n".join([*kept, paragraph[start:]]))
+        if run[0] == opener:
+            start, opener = run.end(), ""
+        elif not opener and run.start() < last_starts[run[0]] and not paragraph.endswith("\\", 0, run.start()):
+            pieces.append(paragraph[start : run.start()])
+            opener = run[0]
+    return unmask("\n".join([*pieces, paragraph[start:]]))

@@ -2,6 +2,7 @@
 
 Invariant: a task that moves to another topic is acknowledged in its queue only after the copy is stored.
 
+A queue is read by a share group (KIP-932), which acknowledges single records: ACCEPT finishes one, and RELEASE redelivers it.
 Offloading: a share group delivers only records within a window after the oldest unacknowledged one (Kafka's
 `share.partition.max.record.locks`). So one long task would block the queue, and all workers together could hold no more tasks
 than the window. Before either happens, the worker offloads its oldest tasks: it copies them to the queue's delayed topic,
@@ -29,8 +30,8 @@ from tinykraft_celery.tasks.references import as_reference
 from tinykraft_celery.topics import DUE, QueueTopics, Topic
 
 LONG_S = 1.0  # Tasks that end sooner are neither offloaded nor counted in the lease record.
-OFFLOAD_LEASE_TTL_S = 15.0
-LEASE_TTL_S = 10.0
+OFFLOAD_LEASE_TTL_S = 15.0  # The lifetime of a lease record that protects offloaded copies.
+LEASE_TTL_S = 10.0  # The lifetime of a lease record that only tells other workers how many tasks this one holds.
 RENEW_EVERY_S = 4.0
 WRITE_TIMEOUT_S = 3.0
 WRITE_BYTES_PER_S = 4 << 20  # The timeout of a write grows with its size at this rate.
@@ -54,14 +55,11 @@ class Subscription:
 
 @dataclass(eq=False, slots=True)
 class Delivery:
-    """A task that this worker has fetched."""
-
     subscription: Subscription
     position: Position
     value: bytes
-    # How often the task was delivered before this record was written, and how often in all, including this delivery.
-    before: int
-    count: int
+    before: int  # How often the task was delivered before this record was written.
+    count: int  # How often the task was delivered in all, including this delivery.
     since: float = field(default_factory=time.monotonic)
     offload_key: bytes | None = None  # The key of its offloaded copy in the delayed topic. It is set before the copy is written.
     renew_at: float = 0  # Unused; it is kept for callers that pass it.
@@ -79,9 +77,9 @@ class _Move:
 
 def _next_batch(moves: list[_Move]) -> list[_Move]:
     """Return the first move and others with the same source and target, up to one record batch, which is stored atomically."""
-    first, batch, size = moves[0], list[_Move](), 0
+    first_move, batch, size = moves[0], list[_Move](), 0
     for move in moves:
-        if move.target is first.target and move.delivery.subscription is first.delivery.subscription:
+        if move.target is first_move.target and move.delivery.subscription is first_move.delivery.subscription:
             size += move.record.size
             if batch and size > BATCH_BYTES:
                 break
@@ -106,7 +104,6 @@ class InFlightTasks:
         self.loop = Loop("tinykraft-celery (custody)", self._cluster, self._write_next_batch, self._offload, self._renew_leases)
 
     def take(self, delivery: Delivery) -> None:
-        """Start tracking a fetched task."""
         self.deliveries[delivery] = None
         self.loop.wake(LONG_S)
 
@@ -117,13 +114,13 @@ class InFlightTasks:
 
     def requeue(self, delivery: Delivery) -> None:
         """Requeue the task. This attempt counts towards the delivery limit."""
-        if delivery.offload_key:
+        if delivery.offload_key:  # The original is acknowledged already, so it cannot be released.
             self.write_again(delivery, delivery.count)
         else:
             self._settle(delivery, AcknowledgeType.RELEASE)
 
     def give_back(self, delivery: Delivery) -> None:
-        """Requeue a task without counting this delivery. A RELEASE keeps the offset but counts, so it is used only once."""
+        """Requeue a task without counting this delivery, except the first: its RELEASE counts, but keeps the task's position."""
         if delivery.count == 1 and not delivery.offload_key:
             self._settle(delivery, AcknowledgeType.RELEASE)
         else:
@@ -176,7 +173,7 @@ class InFlightTasks:
         try:
             self._write(batch[0].target or batch[0].delivery.subscription.topics.delayed, *(move.record for move in batch))
         except TaskTooLarge as error:
-            if not any(move.record.value for move in batch):
+            if not any(move.record.value for move in batch):  # Tombstones and references cannot be made smaller.
                 raise
             with self._mutex:
                 for move in batch:
@@ -214,8 +211,8 @@ class InFlightTasks:
 
     def _long_running(self) -> list[Delivery]:
         with self._mutex:
-            before = time.monotonic() - LONG_S
-            return [delivery for delivery in self.deliveries if delivery.since <= before and not delivery.offload_key]
+            cutoff = time.monotonic() - LONG_S
+            return [delivery for delivery in self.deliveries if delivery.since <= cutoff and not delivery.offload_key]
 
     def _offload(self) -> float:
         """Queue copies of the tasks that block a window. Like each step of `loop`, return the seconds until its next call."""
@@ -224,14 +221,14 @@ class InFlightTasks:
         if not self.deliveries:
             return NEVER
         self._offload_at = time.monotonic() + LONG_S
-        held = self._long_running()
-        for subscription in {delivery.subscription for delivery in held}:
-            blocking = self._blocking_tasks(
-                subscription, [delivery for delivery in held if delivery.subscription is subscription]
+        long_tasks = self._long_running()
+        for subscription in {delivery.subscription for delivery in long_tasks}:
+            blockers = self._blocking_tasks(
+                subscription, [delivery for delivery in long_tasks if delivery.subscription is subscription]
             )
             with self._mutex:
-                for delivery in blocking:
-                    if delivery in self.deliveries:
+                for delivery in blockers:
+                    if delivery in self.deliveries:  # It may have ended while the brokers were queried.
                         delivery.offload_key = records.offload_key(self._lease_key)
                         until_ms = int((time.time() + OFFLOAD_LEASE_TTL_S) * 1000)
                         headers = records.headers(until=until_ms, level=subscription.priority, deliveries=delivery.count)
@@ -241,25 +238,29 @@ class InFlightTasks:
         return LONG_S
 
     def _blocking_tasks(self, subscription: Subscription, held: list[Delivery]) -> list[Delivery]:
-        """Return the tasks in the older half of a window that is half acknowledged, or that is full while more tasks wait."""
+        """Return the tasks of `held` to offload: those in the older half of a partition's window, if the window is stuck.
+
+        It is stuck if half of it is acknowledged, or if it is full while more tasks wait. `start` is the offset where it begins.
+        """
         placement, window = self._cluster.place(subscription.member.topic), subscription.member.limits.window
-        held = [delivery for delivery in held if delivery.position.topic_id == placement.id]
+        held = [delivery for delivery in held if delivery.position.topic_id == placement.id]  # topics can be recreated
         partitions = {delivery.position.partition for delivery in held}
         ends = {partition: offset_of(self._cluster, placement, LATEST, partition) for partition in partitions}
+        # A task within half a window of the log's end blocks nothing. If all are, the group's progress need not be queried.
         held = [delivery for delivery in held if ends[delivery.position.partition] - delivery.position.offset > window // 2]
-        blocking = []
+        blockers = []
         for partition, (start, end, unfinished) in enumerate(progress_of(self._cluster, placement) if held else []):
             finished = end - start - unfinished
             in_partition = [delivery for delivery in held if delivery.position.partition == partition]
-            older = [delivery for delivery in in_partition if delivery.position.offset < start + window // 2]
-            # Apache Kafka may report a `start` that its window has already left, so `next_older` counts from start + finished.
-            next_older = [delivery for delivery in in_partition if delivery.position.offset < start + finished + window // 2]
-            if older and finished >= window // 2:
-                blocking += older
-            elif next_older and end - start > window and finished + self._held_by_all(subscription.queue) >= FULL * window:
+            old_tasks = [delivery for delivery in in_partition if delivery.position.offset < start + window // 2]
+            # Apache Kafka may report an outdated `start`, so a full window is assumed to begin after the finished tasks.
+            front_tasks = [delivery for delivery in in_partition if delivery.position.offset < start + finished + window // 2]
+            if old_tasks and finished >= window // 2:
+                blockers += old_tasks
+            elif front_tasks and end - start > window and finished + self._held_by_all(subscription.queue) >= FULL * window:
                 self._warn_of_full_window(subscription)
-                blocking += next_older
-        return blocking
+                blockers += front_tasks
+        return blockers
 
     def _warn_of_full_window(self, subscription: Subscription) -> None:
         if time.monotonic() >= self._warn_at:
@@ -278,20 +279,21 @@ class InFlightTasks:
         if not self.deliveries and not self._leases:
             return NEVER
         self._renew_at = now + LONG_S
-        held = Counter(delivery.subscription.topics.delayed for delivery in self._long_running())
+        task_counts = Counter(delivery.subscription.topics.delayed for delivery in self._long_running())
         with self._mutex:
-            leased = {
+            offload_topics = {
                 delivery.subscription.topics.delayed
                 for delivery in (*self.deliveries, *(move.delivery for move in self.moves))
                 if delivery.offload_key
             }
-        for topic in {*held, *leased, *self._leases}:
-            count, (written_count, written_at) = held[topic], self._leases.get(topic, (-1, 0))
-            if not count and topic not in leased:
-                self._write(topic, Outgoing(self._lease_key))
+        for topic in {*task_counts, *offload_topics, *self._leases}:
+            count = task_counts[topic]
+            written_count, written_at = self._leases.get(topic, (-1, 0))  # -1 differs from any count, and forces a first write
+            if not count and topic not in offload_topics:
+                self._write(topic, Outgoing(self._lease_key))  # a tombstone
                 del self._leases[topic]
             elif count != written_count or now >= written_at + RENEW_EVERY_S:
-                due_ms = int((time.time() + (OFFLOAD_LEASE_TTL_S if topic in leased else LEASE_TTL_S)) * 1000)
+                due_ms = int((time.time() + (OFFLOAD_LEASE_TTL_S if topic in offload_topics else LEASE_TTL_S)) * 1000)
                 self._write(topic, Outgoing(self._lease_key, b"", records.headers(due=due_ms, held=count)))
                 self._leases[topic] = count, now
         return LONG_S

@@ -1,6 +1,7 @@
 """Prefetches Celery tasks from the queues of one kombu channel, up to its prefetch count and in order of priority.
 
-Flow control: each share session (one per topic and broker) asks for credit, the number of records that it may fetch.
+Queues are read by share groups (KIP-932), in which the broker locks single records for a worker and counts their deliveries.
+Flow control: each share session (a fetching thread per topic and broker) asks for credit, the number of records it may fetch.
 Each priority level of a queue is a topic; the top level DUE has delayed tasks that are due. Giving back means requeueing.
 
 Poison messages: a task that kills its worker also raises the delivery count of the other tasks there. So a task that was
@@ -76,13 +77,13 @@ class Intake:
     def _prepare(self, queue: str, topics: QueueTopics) -> None:
         require_share_groups(self._cluster)
         for topic in topics.always:
-            self._cluster.place(topic)
+            self._cluster.place(topic)  # creates the topic if it is missing
         for level, topic in topics.waiting.items():
-            if level == 0 or (level != DUE and self._cluster.find(topic) is not None):
+            if level == 0 or (level != DUE and self._cluster.find(topic) is not None):  # The scheduler joins other levels later.
                 self._subscribe(queue, level, topics)
 
     def _subscribe(self, queue: str, level: int, topics: QueueTopics) -> None:
-        # The group has the name that the topic really has, which may be its fallback name.
+        # The group is named after the topic, which has its `fallback_name` if its usual name collided with another topic's.
         topic = replace(topics.waiting[level], name=self._cluster.place(topics.waiting[level]).name, fallback_name="")
         if topic.name not in self._subscriptions:
             member = Member(self._cluster, topic, self, self._mutex)
@@ -116,6 +117,7 @@ class Intake:
             self._on_capacity_freed()
 
     def next(self) -> Delivery | None:
+        """Return the most urgent prefetched task, or None if there is none or the channel already has its prefetch count."""
         with self._mutex:
             if len(self._in_flight.deliveries) - sum(map(len, self._prefetched.values())) < self._limit:
                 for waiting in self._prefetched.values():
@@ -138,30 +140,31 @@ class Intake:
     def dead_letter(self, delivery: Delivery, reason: str) -> None:
         self._settle(delivery, lambda dead: self._in_flight.dead_letter(dead, reason))
 
-    def _settle(self, delivery: Delivery, how: Callable[[Delivery], None]) -> None:
+    def _settle(self, delivery: Delivery, action: Callable[[Delivery], None]) -> None:
         with self._mutex:
             if delivery in self._in_flight.deliveries:
-                how(delivery)
+                action(delivery)
                 self._on_capacity_freed()
 
     def _on_capacity_freed(self) -> None:
-        # The topic of due tasks is mostly empty, so a busy worker polls it only a few times a second.
+        # The topic of due tasks is mostly empty, so its sessions are marked for another fetch only every HOLDING_WAIT_S (0.25 s).
         for subscription in self._subscriptions.values():
-            for session in subscription.member.sessions.values() if subscription.level == DUE else ():
-                session.may_have_records |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
+            if subscription.level == DUE:
+                for session in subscription.member.sessions.values():
+                    session.may_have_records |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
         self._wake_sessions(LINGER_S if self._is_half_full() else 0)
         if any(self._prefetched.values()):
             self._on_ready()
 
     def close(self) -> None:
         """Give back all tasks and leave the groups. If the brokers do not respond in time, they release the tasks themselves."""
-        with within(CLOSE_TIMEOUT_S):
+        with within(CLOSE_TIMEOUT_S):  # one deadline for the whole block, which `time_left` counts down
             for scheduler in self._schedulers.values():
                 scheduler.stop()
             with self._mutex:
                 self._closing = True
                 self._consumed.clear()
-                # A fetch of ours that still waits would acquire what we release.
+                # A pending fetch would acquire the released tasks again, so wait until the short fetches have ended.
                 self._mutex.wait_for(lambda: not any(map(_ends_soon, self._sessions())), time_left())
                 for waiting in self._prefetched.values():
                     waiting.clear()
@@ -176,7 +179,7 @@ class Intake:
                 loop.join(time_left())
 
     def _is_settled(self) -> bool:
-        """Return whether the brokers have confirmed all pending writes and acknowledgements."""
+        """Return whether the brokers have confirmed all pending writes (`moves`) and acknowledgements (`locks.settled`)."""
         return not self._in_flight.moves and not any(sub.member.locks.settled for sub in self._subscriptions.values())
 
     # Share sessions call these methods, with the mutex held.
@@ -186,34 +189,34 @@ class Intake:
         subscription = self._subscriptions[session.membership.group]
         pause_s = self._give_back_surplus()
         if self._suspect is not None and self._suspect in self._prefetched[self._suspect.subscription.level]:
-            self._on_ready()
+            self._on_ready()  # Remind the channel of the waiting suspect, which `next` may have held back.
             pause_s = min(pause_s, LINGER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
-        free = self._limit - len(self._in_flight.deliveries)
+        room = self._limit - len(self._in_flight.deliveries)
         if is_isolating := self._is_isolating():
             pause_s = min(pause_s, HOLDING_WAIT_S)
-        if subscription.queue not in self._consumed or free <= 0 or is_isolating:
-            session.may_have_records |= subscription.level != DUE
+        if subscription.queue not in self._consumed or room <= 0 or is_isolating:
+            session.may_have_records |= subscription.level != DUE  # Tasks may arrive while the session does not fetch.
             return Credit(0, pause_s)
         if self._is_half_full() and (linger_s := session.fetched_at + LINGER_S - time.monotonic()) > 0:
             return Credit(0, linger_s)
-        if len(subscription.member.sessions) == len(self._subscriptions) == 1:
-            return Credit(1 if self._one_by_one else free, self._cluster.options.idle_wait)
-        return self._shared_credit(session, subscription, free)
+        if len(subscription.member.sessions) == len(self._subscriptions) == 1:  # The only session gets all the credit.
+            return Credit(1 if self._one_by_one else room, self._cluster.options.idle_wait)
+        return self._shared_credit(session, subscription, room)
 
-    def _shared_credit(self, session: Session, subscription: Subscription, free: int) -> Credit:
+    def _shared_credit(self, session: Session, subscription: Subscription, room: int) -> Credit:
         """Divide the free capacity among several sessions: by priority, and round robin among equals that have records."""
         sessions = list(self._sessions())
         if self._has_higher_priority_work(subscription):
-            session.may_have_records = True
+            session.may_have_records = True  # Tasks may arrive while the session does not fetch.
             return Credit(0, HOLDING_WAIT_S)
         if not session.may_have_records:
             # All empty queues are long-polled at once, so each may bring one task beyond the prefetch count.
             return Credit(1, self._cluster.options.idle_wait)
-        free -= sum(other.fetching.records for other in sessions if other.fetching and other.may_have_records)
+        room -= sum(other.fetching.records for other in sessions if other.fetching and other.may_have_records)
         # Round robin: a session that has waited longer fetches first.
-        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
+        if room <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
             return Credit(0, HOLDING_WAIT_S)
-        return Credit(1 if self._one_by_one else free, SHORT_FETCH_S)
+        return Credit(1 if self._one_by_one else room, SHORT_FETCH_S)
 
     def _is_half_full(self) -> bool:
         return len(self._in_flight.deliveries) > self._limit / 2
@@ -229,7 +232,7 @@ class Intake:
         strategy = self._cluster.options.queue_order_strategy
         if first.level != second.level:
             return first.level > second.level and (first.queue == second.queue or first.level == DUE or strategy != "round_robin")
-        if strategy == "priority":
+        if strategy == "priority":  # The queues rank in the order in which they were subscribed to.
             order = [subscription.queue for subscription in self._subscriptions.values()]
             return order.index(first.queue) < order.index(second.queue)
         return strategy == "sorted" and first.queue < second.queue
@@ -245,7 +248,7 @@ class Intake:
 
     def _give_back_surplus(self) -> float:
         """Give back tasks beyond the prefetch count, since another worker may be idle. Return when to check again."""
-        for waiting in reversed(self._prefetched.values()):
+        for waiting in reversed(self._prefetched.values()):  # from the lowest priority up
             while waiting and len(self._in_flight.deliveries) > self._limit:
                 if (pause_s := waiting[-1].since + SURPLUS_S - time.monotonic()) > 0:
                     return pause_s
@@ -256,7 +259,7 @@ class Intake:
         """Buffer newly fetched tasks. If one is a suspect, keep only that one and requeue the others."""
         subscription = self._subscriptions[session.membership.group]
         runnable = [delivery for record in acquired if (delivery := self._to_delivery(subscription, record))]
-        if runnable and not self._is_isolating():
+        if runnable and not self._is_isolating():  # Choose the next suspect to isolate, if there is one.
             self._suspect = next(
                 (delivery for delivery in runnable if self._is_suspect(delivery) and not self._conflicts_with_suspect(delivery)),
                 None,
@@ -265,7 +268,7 @@ class Intake:
         for delivery in runnable:
             if self._conflicts_with_suspect(delivery):
                 self._in_flight.put_off(delivery, PUT_OFF_S)
-            elif subscription.queue in self._consumed and self._suspect in (None, delivery):
+            elif subscription.queue in self._consumed and self._suspect in (None, delivery):  # no suspect, or this is the one
                 self._in_flight.take(delivery)
                 self._prefetched[subscription.level].append(delivery)
             else:
@@ -279,14 +282,13 @@ class Intake:
 
     def _to_delivery(self, subscription: Subscription, acquired: Acquired) -> Delivery | None:
         """Return the record's Delivery, or None if it was delivered so often that it becomes a suspect or a dead letter."""
-        before = records.number(acquired.record, "deliveries")
+        prior_count = records.number(acquired.record, "deliveries")
         delivery = Delivery(
-            subscription, acquired.position, acquired.record.value or b"", before, before + acquired.delivery_count
+            subscription, acquired.position, acquired.record.value or b"", prior_count, prior_count + acquired.delivery_count
         )
-        # After this delivery the broker would drop the record.
-        is_last = acquired.delivery_count >= subscription.member.limits.deliveries
+        is_last = acquired.delivery_count >= subscription.member.limits.deliveries  # The broker would drop the record afterwards.
         if not self._is_suspect(delivery) and (is_last or delivery.count > self._ordinary_deliveries):
-            self._in_flight.write_again(delivery, self._ordinary_deliveries)
+            self._in_flight.write_again(delivery, self._ordinary_deliveries)  # This count marks the new record as a suspect.
         elif is_last or delivery.count > self._cluster.options.max_deliveries:
             reason = f"it was delivered {delivery.count - 1} times and never finished"
             self._in_flight.dead_letter(delivery, reason, then=partial(self._report_dead, delivery, reason))

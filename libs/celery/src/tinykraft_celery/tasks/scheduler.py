@@ -5,6 +5,7 @@ read. It wins if no other claim or release lies between that offset and its clai
 them, and releases its claim. If it dies in between, the others wait for LEASE_S, and those tasks are sent twice.
 
 A queue has a topic for each priority level. Once it has had a backlog, due tasks go to the level DUE, which is consumed first.
+The delayed topic also has backup copies of long-running ("offloaded") tasks, which come due when their worker's lease expires.
 """
 
 import heapq
@@ -53,7 +54,7 @@ class Election:
 
 
 class _Entries(Table[Entry]):
-    """The contents of the delayed topic, with a heap that orders its keys by due time."""
+    """The delayed topic as a dictionary `rows` of each key's last entry, with a heap that orders the keys by due time."""
 
     def __init__(self, producer: Producer, topics: QueueTopics) -> None:
         super().__init__(producer.cluster, topics.delayed, Entry.of)
@@ -63,8 +64,8 @@ class _Entries(Table[Entry]):
         self.leases: dict[bytes, Entry] = {}
 
     def read(self, wait_s: float = 0) -> list[Record]:
-        found = super().read(wait_s)
-        for record in found:
+        new_records = super().read(wait_s)
+        for record in new_records:
             key = record.key or b""
             if key == records.OWNER:
                 self.election.take(record, time.monotonic(), time.time())
@@ -72,25 +73,26 @@ class _Entries(Table[Entry]):
                 heapq.heappush(self._heap, (entry.due, entry.offset, key))
             if key.startswith(records.HELD):
                 self.leases = {lease_key: self.rows[lease_key] for lease_key in (*self.leases, key) if lease_key in self.rows}
-        if len(self._heap) > 2 * len(self.rows) + ROUND_TASKS_MAX:
+        if len(self._heap) > 2 * len(self.rows) + ROUND_TASKS_MAX:  # Most heap items are outdated, so drop those.
             self._heap = sorted(filter(self._is_current, self._heap))
-        return found
+        return new_records
 
     def begin_again(self) -> None:
         super().begin_again()
         self.election, self._heap = Election(), []
 
     def _is_current(self, item: tuple[float, int, bytes]) -> bool:
-        entry = self.rows.get(item[2])
-        return entry is not None and entry.offset == item[1]
+        _, offset, key = item
+        entry = self.rows.get(key)
+        return entry is not None and entry.offset == offset
 
     def seconds_to_next(self) -> float:
         while self._heap:
             due, offset, key = self._heap[0]
             if not self._is_current(self._heap[0]):
                 heapq.heappop(self._heap)
-            elif due <= time.time() and (later := records.due_time(self.rows, key)) > due:
-                heapq.heapreplace(self._heap, (later, offset, key))  # a backup copy whose worker has renewed its lease
+            elif due <= time.time() and (lease_end := records.due_time(self.rows, key)) > due:
+                heapq.heapreplace(self._heap, (lease_end, offset, key))  # a backup copy whose worker has renewed its lease
             else:
                 return due - time.time()
         return WAIT_MAX_S
@@ -104,7 +106,7 @@ class _Entries(Table[Entry]):
         items: list[tuple[float, int, bytes]] = []
         while len(items) < ROUND_TASKS_MAX and self.seconds_to_next() <= 0:
             items.append(heapq.heappop(self._heap))
-        for item in items:
+        for item in items:  # The entries stay in the heap until they are deleted from the topic.
             heapq.heappush(self._heap, item)
         return {offset: key for _, offset, key in items}
 
@@ -120,14 +122,13 @@ class Scheduler:
         has_backlog: Callable[[], bool] = lambda: False,
     ) -> None:
         self._producer, self._topics, self._on_level, self._has_backlog = producer, topics, on_level, has_backlog
-        self._open_due_level_at = 0.0
+        self._open_due_level_at = 0.0  # The earliest time to retry, after the cluster has refused the topic of DUE.
         self._entries = _Entries(producer, topics)
         self._levels = {0}
         self._sent: list[bytes] = []  # The keys of the tasks that were sent to the queue, but not deleted from the delayed topic.
         self.loop = Loop(topics.delayed.name, producer.cluster, self._step, self._join_new_levels, finish=self._entries.close)
 
     def stop(self) -> None:
-        """Ask the thread to stop after the current round."""
         self.loop.stop()
         self._entries.interrupt()
 
@@ -151,14 +152,15 @@ class Scheduler:
         if self._sent:
             self._delete_sent()
         entries = self._entries
-        wait_s = min(PAUSE_S if self._new_levels() else WAIT_MAX_S, max(self._seconds_to_wait(), 0) + random.uniform(0, JITTER_S))
-        found = entries.read(wait_s if entries.at_end else 0)
+        wait_max_s = PAUSE_S if self._new_levels() else WAIT_MAX_S  # A long fetch would delay joining a new level.
+        wait_s = min(wait_max_s, max(self._seconds_to_wait(), 0) + random.uniform(0, JITTER_S))
+        new_records = entries.read(wait_s if entries.at_end else 0)
         if not entries.at_end:
             return 0
         if self._seconds_to_wait() > 0:
-            return PAUSE_S if found else 0
+            return PAUSE_S if new_records else 0
         self._open_due_level()
-        with within(LEASE_S):
+        with within(LEASE_S):  # a deadline for all requests in the block, which `time_left` counts down
             if self._claim():
                 self._send_round()
         return 0
@@ -190,16 +192,16 @@ class Scheduler:
 
     def _send_round(self) -> None:
         """Send the due tasks to their queue's topics, delete them from the delayed topic, and release the claim."""
-        due = self._entries.due()
+        due_keys = self._entries.due()
         by_level: dict[int, list[Record]] = {}
-        size, is_complete = 0, True
-        for record in self._entries.look_up(list(due)):
-            key = due.pop(record.offset)
+        size, is_complete = 0, True  # `is_complete` stays True unless a limit ends the round early.
+        for record in self._entries.look_up(list(due_keys)):
+            key = due_keys.pop(record.offset)
+            # `task_in` returns the record's value, or fetches a task that was too large and is only referred to.
             value = task_in(record, self._producer.cluster, self._topics) if key.startswith(_TASKS) else None
             if value is not None:
-                by_level.setdefault(self._topics.level_of(records.number(record, "level")), []).append(
-                    record._replace(value=value)
-                )
+                level = self._topics.level_of(records.number(record, "level"))
+                by_level.setdefault(level, []).append(record._replace(value=value))
             else:
                 if key.startswith(_TASKS):
                     log.error("A task that topic %s refers to was purged or has expired", self._topics.delayed.name)
@@ -208,8 +210,8 @@ class Scheduler:
             if size > ROUND_BYTES_MAX or time_left() < LEASE_S * 0.8:  # keep most of the claim's time for sending
                 is_complete = False
                 break
-        if is_complete and due:
-            self._entries.rewind()  # the cached entries no longer match the log
+        if is_complete and due_keys:
+            self._entries.rewind()  # Some due entries are missing from the log, so read the whole topic again.
         for level, tasks in sorted(by_level.items(), reverse=True):
             tasks.sort(key=lambda task: records.number(task, "due"))
             # A large task goes alone, so that it holds up no other if the topic refuses it.
@@ -220,10 +222,11 @@ class Scheduler:
         self._delete_sent(Outgoing(records.OWNER))  # This tombstone releases the claim.
 
     def _send(self, level: int, tasks: list[Record]) -> None:
-        again = [Outgoing(None, task.value, records.headers(deliveries=records.number(task, "deliveries"))) for task in tasks]
+        """Send tasks to the topic of DUE if that is in use and accepts them, else to their own level's, else postpone them."""
+        outgoing = [Outgoing(None, task.value, records.headers(deliveries=records.number(task, "deliveries"))) for task in tasks]
         for target in (DUE, level) if DUE in self._levels else (level,):
             try:
-                self._producer.send(self._topics.waiting[target], again)
+                self._producer.send(self._topics.waiting[target], outgoing)
             except Refused as error:
                 log.error("%d due tasks could not be sent, and will be tried again: %s", len(tasks), error)
             else:
@@ -233,7 +236,7 @@ class Scheduler:
             self._entries.postpone(task.key or b"", REFUSED_RETRY_S)
 
     def _delete_sent(self, *more: Outgoing) -> None:
-        self._write([*map(Outgoing, self._sent), *more])
+        self._write([*map(Outgoing, self._sent), *more])  # A key without a value is a tombstone.
         self._sent = []
 
     def _write(self, outgoing: list[Outgoing]) -> None:

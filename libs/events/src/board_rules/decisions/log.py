@@ -38,8 +38,8 @@ def is_repeated(decision: Decision) -> bool:
 
 def newest(*, before_id: int | None, limit: int) -> list[Decision]:
     """Return the decisions with an id below `before_id`, newest first."""
-    found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
-    return list(found.order_by("-id")[:limit])
+    decisions = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
+    return list(decisions.order_by("-id")[:limit])
 
 
 def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[list[Decision], int | None]:
@@ -47,15 +47,15 @@ def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[li
 
     `scope` says which articles the caller may read. If the scan limit is reached, the page is short but has a next page.
     """
-    shown: list[Decision] = []
-    limit = size + 1 if scope.sees_all else BATCH
+    page: list[Decision] = []
+    limit = size + 1 if scope.sees_all else BATCH  # One more than a page tells whether a next page exists.
     for _ in range(BATCHES_MAX):
         batch = newest(before_id=before_id, limit=limit)
-        readable = scope.readable(decision.article_id for decision in batch if decision.article_id is not None)
-        shown += [decision for decision in batch if decision.article_id is None or decision.article_id in readable]
-        if len(shown) > size:
-            return shown[:size], shown[size - 1].id
+        readable_ids = scope.readable(decision.article_id for decision in batch if decision.article_id is not None)
+        page += [decision for decision in batch if decision.article_id is None or decision.article_id in readable_ids]
+        if len(page) > size:
+            return page[:size], page[size - 1].id
         if len(batch) < limit:
-            return shown, None
+            return page, None
         before_id = batch[-1].id
-    return shown, before_id
+    return page, before_id

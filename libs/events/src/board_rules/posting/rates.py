@@ -16,7 +16,7 @@ NEW_FOR = timedelta(days=1)  # The limits with the prefix `new-` apply while an 
 WINDOW_MAX = timedelta(days=1)
 COUNT_MAX = 10_000
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
-_RATE = re.compile(r"([0-9]{1,5})/([0-9]{0,5})([smhd])")
+_RATE = re.compile(r"(?P<count>[0-9]{1,5})/(?P<length>[0-9]{0,5})(?P<unit>[smhd])")  # 6/10m, or 6/m for 6/1m
 _ALLOWED = f"{OFF}, or some of {DEFAULTS}; each is {OFF} or COUNT/TIME, with 1 to {COUNT_MAX} in 1s to 1d"
 
 
@@ -49,8 +49,8 @@ def configured() -> dict[str, list[Rate]]:
 
 def _parse(text: str) -> dict[str, list[Rate]]:
     """Parse `name=rates` pairs. Raises ValueError if the text is malformed."""
-    before, *parts = re.split(r"([a-z-]+)\s*=", text.lower())  # `parts` alternates between a name and its rates.
-    if before.strip():
+    prefix, *parts = re.split(r"([a-z-]+)\s*=", text.lower())  # `parts` alternates between a name and its rates.
+    if prefix.strip():
         raise ValueError(text)
     return {name: _rates(re.findall(r"[^\s,;]+", rates)) for name, rates in zip(parts[::2], parts[1::2], strict=True)}
 
@@ -60,7 +60,7 @@ def _rates(words: list[str]) -> list[Rate]:
     if words == [OFF]:
         return []
     matches = [_RATE.fullmatch(word) for word in words]
-    rates = [Rate(int(found[1]), int(found[2] or 1) * _UNITS[found[3]]) for found in matches if found is not None]
+    rates = [Rate(int(match["count"]), int(match["length"] or 1) * _UNITS[match["unit"]]) for match in matches if match]
     usable = [rate for rate in rates if 1 <= rate.count <= COUNT_MAX and 1 <= rate.seconds <= WINDOW_MAX.total_seconds()]
     if not words or len(usable) != len(words):
         raise ValueError(words)

@@ -22,13 +22,13 @@ from board_rules.reading.policy import Policy
 
 log = logging.getLogger(__name__)
 KEY = "article:reading"  # The announcement: "public REVISION" or "private REVISION". Also the name of the Pub/Sub channel.
-# While this key exists, a transaction that makes something private may be about to commit.
+# "Closing" means making something private. While this key exists, a transaction that does so may be about to commit.
 CLOSING_KEY, CLOSING_SECONDS = f"{KEY}:closing", 30
 SERVER_KEY = f"{KEY}:server"  # The identity of the server that has stored the announcement.
 TIMEOUT_SECONDS, CLOSING_TIMEOUT_SECONDS = 0.25, 1.0
 RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0  # How long `listen` waits after a failed and after a successful renewal.
-# Lua that sets `identity`, which is empty if the server replicates or refuses INFO. Each start changes run_id. The backlog exists
-# from the first replica on, and master_replid changes when the backlog is dropped or the server changes its role.
+# Lua that sets `identity` to run_id (new at each start) plus master_replid (new when the server changes its role or drops its
+# replication backlog). It is empty if the server refuses INFO, is a replica, or has a backlog, which its first replica creates.
 _IDENTIFY = """
 local info, identity = redis.pcall('INFO', 'server', 'replication'), ''
 if type(info) == 'string' and info:find('role:master', 1, true) and info:find('repl_backlog_active:0', 1, true) then
@@ -58,7 +58,7 @@ _READ = f"""#!lua flags=no-writes
 {_IDENTIFY}
 return {{redis.call('GET', KEYS[1]), identity ~= '' and redis.call('GET', KEYS[2]) == identity}}
 """
-_repeating = threading.Lock()
+_repeating = threading.Lock()  # Held while the thread of `repeat` runs.
 
 
 @cache
@@ -72,7 +72,7 @@ def announce_closing() -> bool:
 
 
 def announce(policy: Policy, *, may_be_outdated: bool = False) -> None:
-    """Store and publish the announcement if it has changed. A failure is only logged, since leases also expire by themselves."""
+    """Store and publish the announcement if it has changed. A failure is only logged, since cached policies expire anyway."""
     value = f"{'public' if policy.is_public else 'private'} {policy.revision}"
     # A "public" that may be outdated must not overwrite the "private" of a transaction that is about to commit.
     _send(_client(valkey_url()), value, "unless closing" if may_be_outdated and policy.is_public else "always")
@@ -103,14 +103,14 @@ def repeat(policy: Policy) -> None:
 def says_public() -> bool | None:
     """Whether the announcement says that nothing is private. None if there is none, or if its "public" may be outdated."""
     url = valkey_url() or ""
-    # The Sentinels can promote a replica that the primary has not seen for a long time.
+    # Sentinels can promote a replica that the primary has long forgotten, unnoticed by `identity`. So nothing is trusted there.
     if url.startswith(SENTINEL_SCHEMES):
         return None
     try:
-        found: Any = _client(url).eval(_READ, 2, KEY, SERVER_KEY)
+        reply: Any = _client(url).eval(_READ, 2, KEY, SERVER_KEY)
     except RedisError:
         return None
-    value, is_current = found
+    value, is_current = reply
     if value and not value.startswith(b"public"):
         return False
     return True if value and is_current else None
@@ -121,11 +121,11 @@ def listen(renew: Callable[[], bool]) -> None:
     while True:
         with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
             changes.subscribe(KEY)
-            # The first message confirms the subscription, so a change before it is not missed.
+            # The confirmation of the subscription also triggers `renew`, so a change before it is not missed.
             is_renewed = False
             while True:
                 if changes.get_message(timeout=SILENCE_SECONDS if is_renewed else RETRY_SECONDS) is None:
-                    check_subscription(changes)
+                    check_subscription(changes)  # raises RedisError if the Sentinels have replaced this server
                 is_renewed = renew()
         renew()
         time.sleep(RETRY_SECONDS)

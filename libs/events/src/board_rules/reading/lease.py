@@ -24,16 +24,16 @@ from board_rules.reading import announcements, mode
 from board_rules.reading.policy import AUDIENCES, MEMBERS, STAFF, Policy, Scope
 
 log = logging.getLogger(__name__)
-RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0  # A lease is renewed after the first, and expires after the second.
+RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0  # The ages at which a lease is renewed, and at which it expires.
 RETRY_SECONDS = 0.5  # The pause after a renewal has failed.
-# A public site stays readable without the response, so its requests have a shorter timeout.
+# A public site stays readable even if the article service does not respond, so its renewals have a shorter timeout.
 TIMEOUT_SECONDS, PUBLIC_TIMEOUT_SECONDS = 2.0, 0.5
 # How long a reader without a lease waits for another thread's renewal, which asks Valkey and the article service.
 WAIT_SECONDS = TIMEOUT_SECONDS + 2 * announcements.TIMEOUT_SECONDS
 CONNECTIONS = 8
 CACHED_POSTS_MAX = 10_000
 IN_DOUBT = "the article service does not say who may read what"
-_client, _short_timeout_client = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, PUBLIC_TIMEOUT_SECONDS)
+_client, _short_timeout_client = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, PUBLIC_TIMEOUT_SECONDS)  # HTTP clients
 
 
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
@@ -52,10 +52,10 @@ class _Revision:
     def _look_up(self, article_ids: Collection[int]) -> dict[int, str]:
         if len(self._posts) > CACHED_POSTS_MAX:
             self._posts = {}
-        posts = self._posts
-        missing = [str(article_id) for article_id in article_ids if article_id not in posts]
-        for first in range(0, len(missing), PAGE_SIZE_MAX):
-            response = _ask("reading/articles", ids=",".join(missing[first : first + PAGE_SIZE_MAX]))
+        posts = self._posts  # Keep this dictionary, even if another thread replaces the attribute.
+        missing_ids = [str(article_id) for article_id in article_ids if article_id not in posts]
+        for start in range(0, len(missing_ids), PAGE_SIZE_MAX):
+            response = _ask("reading/articles", ids=",".join(missing_ids[start : start + PAGE_SIZE_MAX]))
             if response is None:
                 raise Unavailable(IN_DOUBT)
             posts.update({int(item["id"]): item["reading"] for item in response["items"]})
@@ -82,7 +82,7 @@ class Lease:
 
     def scope(self, audience: str) -> Scope:
         """Return what this audience may read. Raises Unavailable if the lease cannot be renewed, except for staff."""
-        if not mode.is_checking():
+        if not mode.is_checking():  # READING_CHECKS=off, for tests and benchmarks
             return _PUBLIC.scopes[audience]
         # One thread renews. The others wait for it only if the cached policy is no longer usable.
         if self._is_due() and self._lock.acquire(timeout=0 if self._is_usable() else WAIT_SECONDS):
@@ -97,7 +97,7 @@ class Lease:
             return revision.scopes[audience]
         if audience != STAFF:
             raise Unavailable(IN_DOUBT)
-        # Callers skip their checks for a public policy, so an expired one must not reach them.
+        # Callers skip their checks for a public policy, so staff get _UNKNOWN in place of an expired public one.
         return (_UNKNOWN if revision.policy.is_public else revision).scopes[STAFF]
 
     def expire(self) -> None:
@@ -122,7 +122,8 @@ class Lease:
 
     def _renew(self) -> bool:
         """Ask the article service, and return whether it has responded. The lease counts from before the request."""
-        began, has_responded = time.monotonic(), True
+        start_time, has_responded = time.monotonic(), True
+        # The response is optional if the site is public, and either the lease is still usable or `_infer_public` can extend it.
         is_optional = self._revision.policy.is_public and (self._is_usable() or bool(_infer_public()))
         try:
             response = _ask("reading", is_optional=is_optional)
@@ -134,10 +135,11 @@ class Lease:
             policy = Policy(response["site"], boards, response["revision"])
             if policy != self._revision.policy:
                 self._revision = _Revision(policy)
-        is_known = response is not None or self._stays_public(lacks_route=has_responded)
+        is_known = response is not None or self._stays_public(lacks_route=has_responded)  # A response of None was a 404.
         if is_known:
-            self._valid_until = began + VALID_SECONDS
-        self._requested_at, now = began, time.monotonic()
+            self._valid_until = start_time + VALID_SECONDS
+        now = time.monotonic()
+        self._requested_at = start_time
         self._renew_at = min(now + RENEW_SECONDS, self._valid_until) if is_known else now + RETRY_SECONDS
         return has_responded
 

@@ -12,7 +12,7 @@ SEND = (
     "kafka-producer-perf-test.sh --bootstrap-server {broker} --topic my-acks --num-records 1 --record-size 100 --throughput -1 "
     "--command-property acks="
 )
-# A record a second for half a minute, with each setting at the same time: the longest latency is the answer.
+# Runs three producers at once, one for each value of acks, at a record a second for 30 s. Each prints its longest latency.
 COMPARE = (
     'for acks in 0 1 all; do echo "acks=$acks: $('
     + SEND.replace("--num-records 1 ", "--num-records 30 ").replace("--throughput -1", "--throughput 1")
@@ -176,7 +176,7 @@ DRILLS = (
             LEADER.replace("my-posts", "my-acks"),
             "(sleep 5; {kill}) & "
             + SEND.replace("{broker}", "{brokers}").replace("--num-records 1 ", "--num-records 500000 ").replace("-1 ", "30000 ")
-            + "all",
+            + "all",  # 500,000 records at 30,000 a second with acks=all, while the leader is killed
             "kafka-get-offsets.sh --bootstrap-server {brokers} --topic my-acks",
         ),
         topics=("article-topic",),
