@@ -17,8 +17,7 @@ from tinykraft.testing.waiting import wait_until
 
 TIMEOUT_S = 60.0
 POLL_S = 0.01
-# A controller accepts at most 10,000 records for one request.
-ACLS_PER_REQUEST = 1000
+ACLS_PER_REQUEST = 1000  # Changes are sent in batches, because a controller accepts at most 10,000 records for one request.
 
 
 class Access(ABC):
@@ -40,7 +39,7 @@ class Access(ABC):
     def client(self, user: str = ADMIN, *, password: str | None = None) -> ClientSettings:
         """Return the settings with which a user's clients connect; by default, those of the super user `admin`.
 
-        Raises ValueError for an unknown user, unless a `password` is given. That may be wrong, to test a failed login.
+        Raises ValueError for an unknown user, unless a `password` is given. Pass a wrong one to test a failed login.
         """
         if self.credentials is None and user == ADMIN and password is None:
             return ClientSettings(self.bootstrap_servers, self._files_directory)
@@ -57,10 +56,11 @@ class Access(ABC):
     def revoke(self, user: str, *rights: str) -> None:
         """Revoke rights, worded as they were granted, or all if none is named. Raises LookupError if the user lacks one."""
         self._secured().security.check_user(user)
-        held, named = {acl for acl in self.acls() if acl.principal == f"User:{user}"}, set(acls_of(user, rights))
-        if not named <= held:
+        user_acls = {acl for acl in self.acls() if acl.principal == f"User:{user}"}
+        acls_to_revoke = set(acls_of(user, rights))
+        if not acls_to_revoke <= user_acls:
             raise LookupError(f"{user!r} was not given all of {rights}; a right is revoked in the words that granted it")
-        self.change_acls(remove=named if rights else held)
+        self.change_acls(remove=acls_to_revoke if rights else user_acls)
 
     def acls(self) -> set[Acl]:
         """Return all ACLs of the cluster."""
@@ -77,7 +77,7 @@ class Access(ABC):
                 for start in range(0, len(acls), ACLS_PER_REQUEST):
                     change(connections.any(), acls[start : start + ACLS_PER_REQUEST])
             message = f"after {TIMEOUT_S} s: not every broker has the changed ACLs"
-            wait_until(lambda: _is_known(connections, added, set(removed).difference(added)), message, TIMEOUT_S, POLL_S)
+            wait_until(lambda: _all_agree(connections, added, set(removed).difference(added)), message, TIMEOUT_S, POLL_S)
 
     def _grant_first_rights(self) -> None:
         """Create the ACLs of `Security(users=...)`, only once, so that a restart does not restore what the test revoked."""
@@ -93,9 +93,9 @@ class Access(ABC):
         return self.credentials
 
 
-def _is_known(connections: Connections, present: Collection[Acl], absent: Collection[Acl]) -> bool:
+def _all_agree(connections: Connections, present: Collection[Acl], absent: Collection[Acl]) -> bool:
     try:
-        known = [set(describe_acls(connections.node(node_id))) for node_id in connections.node_ids()]
+        acls_per_broker = [set(describe_acls(connections.node(node_id))) for node_id in connections.node_ids()]
     except Unavailable:  # For a moment after a kill, the metadata still lists the dead broker.
         return False
-    return all(acls.issuperset(present) and acls.isdisjoint(absent) for acls in known)
+    return all(acls.issuperset(present) and acls.isdisjoint(absent) for acls in acls_per_broker)

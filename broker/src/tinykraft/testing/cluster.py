@@ -65,8 +65,8 @@ class Cluster(Access):
     single broker). `directory` is kept afterwards; without it, a temporary one is used and removed. `partitionable` enables
     `partition`, `cut` and `heal`, and `security` secures all listeners.
 
-    Every broker is also a controller, unless `controllers` asks for so many controller-only nodes, whose ids follow those of the
-    brokers. `racks` has the rack of each broker. With `dynamic_quorum` (KIP-853), controllers can be added and removed too.
+    `controllers` is the number of controller-only nodes, whose ids follow those of the brokers; with 0, each broker is also a
+    controller. `racks` has the rack of each broker. With `dynamic_quorum` (KIP-853), controllers can be added and removed.
     `ids` and `brokers` hold the nodes of all roles, and the methods that inject failures take any of them.
     """
 
@@ -102,7 +102,7 @@ class Cluster(Access):
         self._proxies = Proxies() if partitionable else None
         self._cuts: set[tuple[int, int]] = set()  # the blocked connections, as (source, target) node ids
         self._last_id = 0
-        self._joining: set[int] = set()
+        self._joining: set[int] = set()  # the nodes that `add_node` is still adding
         self._client_ports: dict[int, int] = {}
         self._controller_ports: dict[int, int] = {}
         self._settings: dict[int, dict[str, str]] = {}
@@ -116,9 +116,10 @@ class Cluster(Access):
             from tinykraft.testing import voters  # noqa: PLC0415 - it imports the whole broker
             from tinykraft.testing.formatting import format_node  # noqa: PLC0415 - it imports the whole broker
 
-            first, users = voters.first_voters(self._controller_ports), self.credentials.scram_users() if self.credentials else []
+            first_voters = voters.first_voters(self._controller_ports)
+            users = self.credentials.scram_users() if self.credentials else []
             for node_id in self.controller_ids:
-                format_node(self.brokers[node_id].settings, self._cluster_id, users, first)
+                format_node(self.brokers[node_id].settings, self._cluster_id, users, first_voters)
 
     @property
     def broker_ids(self) -> list[int]:
@@ -133,7 +134,7 @@ class Cluster(Access):
     @property
     def joined_nodes(self) -> dict[int, BrokerProcess]:
         """A snapshot of `brokers` without the nodes that `add_node` is still adding on another thread."""
-        # Read `_joining` before the copy too: a node whose start fails may be in the copy, yet have left `_joining` since.
+        # `_joining` is read twice: a node whose start fails may be in `nodes` but leave `_joining` before the second read.
         joining, nodes = self._joining.copy(), self.brokers.copy()
         return {node_id: node for node_id, node in nodes.items() if node_id not in joining and node_id not in self._joining}
 
@@ -148,7 +149,7 @@ class Cluster(Access):
                 (ports[node_id],) = free_ports(1)
         return node_id
 
-    def _make_process(self, node_id: int, own: Mapping[str, str]) -> None:
+    def _make_process(self, node_id: int, own_settings: Mapping[str, str]) -> None:
         self._settings[node_id] = {
             "node.id": str(node_id),
             "controller.listener.names": "CONTROLLER",
@@ -158,7 +159,7 @@ class Cluster(Access):
             **self._role_settings(node_id),
             **self._quorum_settings(node_id),
             **self._overrides,
-            **own,
+            **own_settings,
         }
         self.brokers[node_id] = BrokerProcess(
             self._settings[node_id],
@@ -170,7 +171,8 @@ class Cluster(Access):
         )
 
     def _role_settings(self, node_id: int) -> dict[str, str]:
-        client, controller = self._client_ports.get(node_id), self._controller_ports.get(node_id)
+        """Return a node's roles and listeners. With proxies, broker 2 reaches each other broker at its listener PEER2."""
+        client, controller = self._client_ports.get(node_id), self._controller_ports.get(node_id)  # None without that role
         listeners = [f"{name}://{HOST}:{port}" for name, port in (("PLAINTEXT", client), ("CONTROLLER", controller)) if port]
         advertised = listeners[:1]
         if self._proxies is not None and client:  # a listener and a proxy for each peer, so that each link can be cut alone
@@ -222,8 +224,8 @@ class Cluster(Access):
     def _all(self, do: Callable[[int], object]) -> None:
         """Call `do` with each node id, in parallel."""
         with ThreadPoolExecutor(len(self.ids)) as pool:
-            for done in [pool.submit(do, node_id) for node_id in self.ids]:
-                done.result()
+            for future in [pool.submit(do, node_id) for node_id in self.ids]:
+                future.result()
 
     @property
     def bootstrap_servers(self) -> str:
@@ -233,10 +235,9 @@ class Cluster(Access):
     @property
     def healthiest_servers(self) -> str:
         """`bootstrap_servers`, with paused and cut-off brokers last, since they would respond late or with stale metadata."""
-        ports, brokers, cuts = self._client_ports.copy(), self.brokers.copy(), self._cuts.copy()
-        order = sorted(
-            ports.keys() & brokers, key=lambda node_id: (brokers[node_id].paused, sum(node_id in cut for cut in cuts), node_id)
-        )
+        ports, brokers, cuts = self._client_ports.copy(), self.brokers.copy(), self._cuts.copy()  # other threads change them
+        cut_counts = {node_id: sum(node_id in cut for cut in cuts) for node_id in ports}
+        order = sorted(ports.keys() & brokers, key=lambda node_id: (brokers[node_id].paused, cut_counts[node_id], node_id))
         return ",".join(f"{HOST}:{ports[node_id]}" for node_id in order)
 
     def _connect(self, bootstrap_servers: str | None = None) -> Connections:
@@ -317,9 +318,9 @@ class Cluster(Access):
             # Requests with this client id are neither recorded nor hit by the test's faults.
             properties.write(render_properties(self.client().java | {"client.id": CLIENT_ID}).encode())
             command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={properties.name}"]
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise RuntimeError(done.stderr.strip().rpartition("\n")[2])
+            result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise RuntimeError(result.stderr.strip().rpartition("\n")[2])  # the last line
 
     def _forget(self, node_id: int) -> None:
         self.brokers.pop(node_id).kill()
@@ -337,7 +338,7 @@ class Cluster(Access):
         self._wait(attempt, "the voters have not changed")
 
     def _update_bootstrap_servers(self) -> None:
-        """At its next start, each node looks for the present controllers."""
+        """Write the current controllers' addresses into each node's settings, which it reads at its next start."""
         if self._is_dynamic:
             for settings in self._settings.values():
                 settings[BOOTSTRAP_SERVERS] = self.bootstrap_controllers
@@ -369,8 +370,8 @@ class Cluster(Access):
     def start(self, *node_ids: int) -> None:
         """Start brokers that were killed or stopped, with their old directories and ports, and wait until they serve."""
         with ThreadPoolExecutor(len(node_ids)) as pool:
-            for done in [pool.submit(self.brokers[node_id].start) for node_id in node_ids]:
-                done.result()
+            for future in [pool.submit(self.brokers[node_id].start) for node_id in node_ids]:
+                future.result()
 
     def restart(self, node_id: int) -> None:
         """Stop a broker cleanly, and start it again."""
@@ -426,9 +427,9 @@ class Cluster(Access):
         for node_id in self.ids:
             self.free_disk(node_id)
             self.resume(node_id)
-        gone = [node_id for node_id in self.ids if not self.brokers[node_id].running]
-        if gone:
-            self.start(*gone)
+        down_ids = [node_id for node_id in self.ids if not self.brokers[node_id].running]
+        if down_ids:
+            self.start(*down_ids)
         self.wait_until_in_sync()
 
     # Inspecting the cluster.
@@ -443,22 +444,22 @@ class Cluster(Access):
 
         After `timeout_s`, raises LookupError if the partition does not exist, and TimeoutError if it has no leader.
         """
-        found: int | None = None
+        leader_id: int | None = None  # None: the partition does not exist; -1: it has no leader
 
         def check() -> bool:
-            nonlocal found
+            nonlocal leader_id
             states = [state for described in self.metadata(topic).topics for state in described.partitions]
-            found = next((state.leader_id for state in states if state.partition_index == partition), None)
-            return found is not None and found >= 0
+            leader_id = next((state.leader_id for state in states if state.partition_index == partition), None)
+            return leader_id is not None and leader_id >= 0
 
         try:
             self._wait(check, f"{topic}-{partition} has no leader", timeout_s)
         except TimeoutError as error:
-            if found is None:
+            if leader_id is None:
                 raise LookupError(f"after {timeout_s} s: partition {partition} of topic {topic!r} does not exist") from error
             raise
-        assert found is not None
-        return found
+        assert leader_id is not None
+        return leader_id
 
     def isr_of(self, topic: str, partition: int) -> list[int]:
         """Return the sorted node ids of a partition's ISR, or an empty list if the partition does not exist."""
@@ -479,29 +480,29 @@ class Cluster(Access):
 
         This uses DescribeQuorum, because a Metadata response names an arbitrary broker as the controller, as in Kafka.
         """
-        found = -1
+        leader_id = -1
 
         def check() -> bool:
-            nonlocal found
-            found = self.controller_seen_by(self.healthiest_servers)
-            return found >= 0
+            nonlocal leader_id
+            leader_id = self.controller_seen_by(self.healthiest_servers)
+            return leader_id >= 0
 
         self._wait(check, "no controller is active")
-        return found
+        return leader_id
 
     def transaction_coordinator_of(self, transactional_id: str) -> int:
         """Return the node id of a transactional id's coordinator, waiting until there is one. The id may still be unused."""
-        found = -1
+        node_id = -1
 
         def check() -> bool:
-            nonlocal found
+            nonlocal node_id
             with self._connect() as connections:
-                found = connections.transaction_coordinator(transactional_id).node_id
+                node_id = connections.transaction_coordinator(transactional_id).node_id
             # For a moment after a kill, the other brokers still name the dead one.
-            return found in self.brokers and self.brokers[found].running
+            return node_id in self.brokers and self.brokers[node_id].running
 
         self._wait(check, f"the transactional id {transactional_id!r} has no coordinator")
-        return found
+        return node_id
 
     def controller_seen_by(self, bootstrap_servers: str) -> int:
         """Return the active controller according to the first of these brokers that responds, or -1 if it knows none."""

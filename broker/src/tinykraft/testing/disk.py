@@ -40,8 +40,7 @@ class Switch:
             self._byte = mmap.mmap(descriptor, 1, access=mmap.ACCESS_READ)
         finally:
             os.close(descriptor)
-        # The blocks that the reserve file has given up while the switch is set.
-        self.free_blocks = 0
+        self.free_blocks = 0  # The blocks that the reserve file has given up while the switch is set.
 
     @property
     def full(self) -> bool:

@@ -153,7 +153,8 @@ class BrokerProcess(Access):
             process.wait()
             process.stdout.close()
             raise RuntimeError(f"the broker did not start; the end of its log:\n{self.log_tail()}")
-        return int(line.split()[1].split(",")[0].rpartition(":")[2])  # The line begins "ready HOST:PORT[,HOST:PORT...]".
+        first_address = line.split()[1].split(",")[0]  # The line begins "ready HOST:PORT[,HOST:PORT...]".
+        return int(first_address.rpartition(":")[2])
 
     def log_tail(self) -> str:
         """Return the last lines of the broker's log output."""
@@ -169,12 +170,12 @@ class BrokerProcess(Access):
 
     def pause(self) -> None:
         """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
-        # Hold the file lock of fault injection (`rules()`) until the broker has stopped: frozen with it, it would block others.
+        # Hold the shared file lock of fault injection until the broker has stopped, or it could freeze while holding that lock.
         with self._pausing, FaultTable(self._faults_directory).rules():
             process, was_paused = self._started_process(), self.paused
             process.send_signal(signal.SIGSTOP)
             self._paused = process
-            flags = os.WUNTRACED | os.WNOHANG
+            flags = os.WUNTRACED | os.WNOHANG  # With these, waitpid returns pid 0 until the stop, which it reports only once.
             with suppress(ChildProcessError, TimeoutError):
                 wait_until(lambda: was_paused or os.waitpid(process.pid, flags)[0], "not stopped", PAUSE_TIMEOUT_S, PAUSE_POLL_S)
 
@@ -208,7 +209,7 @@ class BrokerProcess(Access):
         if (process := self._process) is None:
             return
         process.send_signal(number)
-        self.resume()
+        self.resume()  # A paused process cannot handle SIGTERM.
         try:
             process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:

@@ -91,7 +91,7 @@ class Credentials:
 
             authority = CertificateAuthority(self.directory / "certificates")
             self._certificates[NODE] = authority.issue(NODE)
-            if not security.protocol.uses_sasl:
+            if not security.protocol.uses_sasl:  # Each user gets a client certificate, which names no hosts.
                 self._certificates |= {user: authority.issue(user, ()) for user in security.passwords if user != NODE}
 
     def client(self, bootstrap_servers: str, user: str = ADMIN, password: str | None = None) -> ClientSettings:
@@ -105,9 +105,9 @@ class Credentials:
         elif security.mechanism is None:
             raise ValueError("SSL knows users by their certificates; a password needs SASL_SSL or SASL_PLAINTEXT")
         authority = self._certificates[NODE].authority_path if self._certificates else None
-        own = None if security.mechanism else self._certificates[user]
+        certificate = None if security.mechanism else self._certificates[user]
         return ClientSettings(
-            bootstrap_servers, self.directory, security.protocol.value, security.mechanism, user, password, authority, own
+            bootstrap_servers, self.directory, security.protocol.value, security.mechanism, user, password, authority, certificate
         )
 
     def secure(self, settings: Mapping[str, str]) -> dict[str, str]:
@@ -116,47 +116,49 @@ class Credentials:
         Security settings that are already in `settings` take precedence, except that `super.users` are merged.
         """
         protocol = self.security.protocol.value
-        given = dict(settings)
-        if "security.inter.broker.protocol" not in given:  # Kafka refuses the two together.
-            given.setdefault("inter.broker.listener.name", "PLAINTEXT")
-        for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & given.keys():
+        node_settings = dict(settings)
+        if "security.inter.broker.protocol" not in node_settings:  # Kafka refuses it together with a listener name.
+            node_settings.setdefault("inter.broker.listener.name", "PLAINTEXT")
+        for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & node_settings.keys():
             # Replace PLAINTEXT only where it is a whole listener name, so not within SASL_PLAINTEXT.
-            given[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, given[name])
-        listeners = [listener.partition("://")[0].strip() for listener in given["listeners"].split(",")]
-        controllers = (SHIPPED | given)["controller.listener.names"].replace(" ", "").split(",")
+            node_settings[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, node_settings[name])
+        listeners = [listener.partition("://")[0].strip() for listener in node_settings["listeners"].split(",")]
+        effective_settings = SHIPPED | node_settings  # SHIPPED: the values of Kafka's own server.properties.
+        controllers = effective_settings["controller.listener.names"].replace(" ", "").split(",")
         # A broker-only node must also map the controller listener, and a controller-only node the inter-broker listener.
         listeners += [name for name in controllers if name not in listeners]
-        mapped = dict.fromkeys([*listeners, given.get("inter.broker.listener.name") or listeners[0]])
-        found = {
-            "listener.security.protocol.map": ",".join(f"{listener}:{protocol}" for listener in mapped),
+        mapped_listeners = dict.fromkeys([*listeners, node_settings.get("inter.broker.listener.name") or listeners[0]])
+        security_settings = {
+            "listener.security.protocol.map": ",".join(f"{listener}:{protocol}" for listener in mapped_listeners),
             "authorizer.class.name": STANDARD_AUTHORIZER,
         }
         if self._certificates:
-            found |= self._certificates[NODE].settings
-        if self.security.mechanism is None:
-            # The rule makes the certificate's common name the user's name.
-            found |= {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*)$/$1/,DEFAULT"}
+            security_settings |= self._certificates[NODE].settings
+        if self.security.mechanism is None:  # Mutual TLS. The mapping rule makes a certificate's common name the user's name.
+            security_settings |= {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*)$/$1/,DEFAULT"}
         else:
-            found |= self._sasl(self.security.mechanism, listeners, controllers)
-        super_users = [f"User:{NODE}", f"User:{ADMIN}", *filter(None, given.get("super.users", "").split(";"))]
-        return found | given | {"super.users": ";".join(dict.fromkeys(super_users))}
+            security_settings |= self._sasl(self.security.mechanism, listeners, controllers)
+        super_users = [f"User:{NODE}", f"User:{ADMIN}", *filter(None, node_settings.get("super.users", "").split(";"))]
+        return security_settings | node_settings | {"super.users": ";".join(dict.fromkeys(super_users))}
 
     def _sasl(self, mechanism: str, listeners: list[str], controllers: list[str]) -> dict[str, str]:
+        """Return the SASL settings of the named listeners. Those in `controllers` use PLAIN, and the others `mechanism`."""
         passwords = self.security.passwords
-        found = {
+        settings = {
             "sasl.enabled.mechanisms": mechanism,
             "sasl.mechanism.inter.broker.protocol": mechanism,
             "sasl.mechanism.controller.protocol": PLAIN,
         }
         for listener in listeners:
-            prefix, own = f"listener.name.{listener.lower()}", PLAIN if listener in controllers else mechanism
-            options = login_options(own, NODE, passwords[NODE])
-            if own == PLAIN:
+            prefix = f"listener.name.{listener.lower()}"
+            listener_mechanism = PLAIN if listener in controllers else mechanism
+            options = login_options(listener_mechanism, NODE, passwords[NODE])
+            if listener_mechanism == PLAIN:  # PLAIN lists the accepted users in the JAAS options.
                 options |= {f"user_{user}": password for user, password in passwords.items()}
-            if own != mechanism:
-                found[f"{prefix}.sasl.enabled.mechanisms"] = own
-            found[f"{prefix}.{own.lower()}.sasl.jaas.config"] = login_module(own, options)
-        return found
+            if listener_mechanism != mechanism:
+                settings[f"{prefix}.sasl.enabled.mechanisms"] = listener_mechanism
+            settings[f"{prefix}.{listener_mechanism.lower()}.sasl.jaas.config"] = login_module(listener_mechanism, options)
+        return settings
 
     def scram_users(self) -> list[str]:
         """Return `--add-scram` values for `kafka-storage.sh format`. Passwords are pre-hashed, as that option allows no comma."""

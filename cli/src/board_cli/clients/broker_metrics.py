@@ -10,11 +10,11 @@ import requests
 from board_cli.deployment.loopback import probe
 
 TIMEOUT_SECONDS = 3.0
-SAMPLE = re.compile(r"(\w+(?:\{.*\})?) (\S+)")  # One line of the text format: `name{labels} value`.
+SAMPLE = re.compile(r"(?P<key>\w+(?:\{.*\})?) (?P<value>\S+)")  # One line of the text format: `name{labels} value`.
 UNDER_REPLICATED = "kafka_server_replicamanager_underreplicatedpartitions"
 OFFLINE = "kafka_controller_kafkacontroller_offlinepartitionscount"
-# The label is a broker id. LAG_MS_MAX warns well before a follower leaves the ISR, after replica.lag.time.max.ms (30 s).
-FOLLOWER_LAG_MS = re.compile(r'tinykraft_follower_lag_ms\{follower="(\d+)"\}')
+# LAG_MS_MAX is well below replica.lag.time.max.ms (30 s), so the warning comes before the follower leaves the ISR.
+FOLLOWER_LAG_MS = re.compile(r'tinykraft_follower_lag_ms\{follower="(?P<broker>\d+)"\}')
 LAG_MS_MAX = 5_000
 # The longest delay of the event loop within the last two minutes.
 LOOP_DELAY_MS = 'tinykraft_loop_delay_ms{quantile="0.999"}'
@@ -33,7 +33,7 @@ class Finding(NamedTuple):
 
 def find_problems(urls: Mapping[str, str]) -> list[Finding]:
     """Fetch the metrics from `urls`, which are keyed by broker name, and return the problems."""
-    found: list[Finding] = []
+    findings: list[Finding] = []
     metrics: dict[str, Metrics] = {}
     for name, url in urls.items():
         try:
@@ -41,44 +41,45 @@ def find_problems(urls: Mapping[str, str]) -> list[Finding]:
             response.raise_for_status()
             metrics[name] = read(response.text)
         except requests.RequestException as error:
-            found.append(Finding(f"{name} does not say how it is ({type(error).__name__})", is_fault=True))
-    return [*found, *judge(metrics)]
+            findings.append(Finding(f"{name} does not say how it is ({type(error).__name__})", is_fault=True))
+    return [*findings, *judge(metrics)]
 
 
 def read(text: str) -> Metrics:
     """Parse Prometheus's text format into values by metric name and labels."""
-    return {found[1]: float(found[2]) for found in map(SAMPLE.fullmatch, text.splitlines()) if found is not None}
+    return {match["key"]: float(match["value"]) for match in map(SAMPLE.fullmatch, text.splitlines()) if match is not None}
 
 
 def judge(figures: Mapping[str, Metrics]) -> list[Finding]:
     """Return the problems in these metrics, which are keyed by broker name."""
-    found = []
-    offline = max((metrics.get(OFFLINE, 0) for metrics in figures.values()), default=0)
-    if offline:
-        found.append(Finding(f"{offline:.0f} partitions have no leader", is_fault=True))
+    findings = []
+    offline_count = max((metrics.get(OFFLINE, 0) for metrics in figures.values()), default=0)
+    if offline_count:
+        findings.append(Finding(f"{offline_count:.0f} partitions have no leader", is_fault=True))
     for name, metrics in figures.items():
-        lacking = metrics.get(UNDER_REPLICATED, 0)
-        if lacking:
-            found.append(Finding(f"{name} leads {lacking:.0f} partitions that lack an in-sync replica", is_fault=True))
-        held_up = metrics.get(LOOP_DELAY_MS, 0)
-        if held_up > LOOP_DELAY_MS_MAX:
-            found.append(
-                Finding(f"{name} was held up for about {held_up / 1000:.0f} s within the last two minutes", is_fault=False)
+        under_replicated = metrics.get(UNDER_REPLICATED, 0)
+        if under_replicated:
+            findings.append(
+                Finding(f"{name} leads {under_replicated:.0f} partitions that lack an in-sync replica", is_fault=True)
             )
-        fsync = _largest(value for key, value in metrics.items() if FSYNC_MS.fullmatch(key))
-        if fsync > FSYNC_MS_MAX:
-            found.append(Finding(f"{name} has a slow disk: an fsync took about {fsync / 1000:.0f} s", is_fault=False))
-    return found + _behind(figures)
+        delay_ms = metrics.get(LOOP_DELAY_MS, 0)
+        if delay_ms > LOOP_DELAY_MS_MAX:
+            text = f"{name} was held up for about {delay_ms / 1000:.0f} s within the last two minutes"
+            findings.append(Finding(text, is_fault=False))
+        fsync_ms = _largest(value for key, value in metrics.items() if FSYNC_MS.fullmatch(key))
+        if fsync_ms > FSYNC_MS_MAX:
+            findings.append(Finding(f"{name} has a slow disk: an fsync took about {fsync_ms / 1000:.0f} s", is_fault=False))
+    return findings + _behind(figures)
 
 
 def _behind(metrics: Mapping[str, Metrics]) -> list[Finding]:
-    """Return one finding for each broker whose replicas lag."""
+    """Return one finding for each broker whose replicas lag, with the largest lag that any leader reports."""
     lag_ms: dict[str, float] = {}
     for samples in metrics.values():
         for key, value in samples.items():
-            found = FOLLOWER_LAG_MS.fullmatch(key)
-            if found is not None and value > LAG_MS_MAX:
-                lag_ms[found[1]] = max(lag_ms.get(found[1], 0), value)
+            match = FOLLOWER_LAG_MS.fullmatch(key)
+            if match is not None and value > LAG_MS_MAX:
+                lag_ms[match["broker"]] = max(lag_ms.get(match["broker"], 0), value)
     return [Finding(f"broker {node} is {lag / 1000:.0f} s behind", is_fault=False) for node, lag in sorted(lag_ms.items())]
 
 

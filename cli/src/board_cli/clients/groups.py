@@ -11,8 +11,7 @@ from board_cli.errors import CliError
 from board_cli.waiting import attempts
 
 TIMEOUT_SECONDS = 10.0
-# The timeout for each broker. It is generous, because a machine that has just started all services is slow.
-REQUEST_TIMEOUT_SECONDS = 3.0
+REQUEST_TIMEOUT_SECONDS = 3.0  # For each broker. It is generous, because a machine that has just started all services is slow.
 POLL_SECONDS = 0.1
 # How many snapshots in a row must show no lag: one alone may miss records that are sent while it is taken.
 SNAPSHOTS_WITHOUT_LAG = 2
@@ -32,11 +31,11 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
     """Return each group's offsets and lag per assigned or committed partition. `with_seconds` adds the lag in time."""
     for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
-            found = cluster_snapshot(bootstrap_servers, with_seconds=with_seconds)
+            snapshot = cluster_snapshot(bootstrap_servers, with_seconds=with_seconds)
         except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
-        if found.lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
-            return [position for group in found.groups.values() for position in group.positions]
+        if snapshot.lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
+            return [position for group in snapshot.groups.values() for position in group.positions]
     raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 
 
@@ -45,20 +44,20 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
 
     Raises BrokerSilent if a broker is still unavailable then.
     """
-    without_lag, behind = 0, list[str]()
+    clean_snapshots, lag_descriptions = 0, list[str]()
     failure: BrokerSilent | None = None
     for _ in attempts(timeout_seconds, POLL_SECONDS):
         try:
-            behind, failure = what_is_behind(group_positions(bootstrap_servers), group_ids), None
+            lag_descriptions, failure = what_is_behind(group_positions(bootstrap_servers), group_ids), None
         except BrokerSilent as error:
             failure = error
             continue
-        without_lag = 0 if behind else without_lag + 1
-        if without_lag == SNAPSHOTS_WITHOUT_LAG:
+        clean_snapshots = 0 if lag_descriptions else clean_snapshots + 1
+        if clean_snapshots == SNAPSHOTS_WITHOUT_LAG:
             break
     if failure is not None:
         raise failure
-    return behind
+    return lag_descriptions
 
 
 def what_is_behind(positions: Sequence[Position], group_ids: Sequence[str]) -> list[str]:

@@ -12,8 +12,7 @@ from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 60.0
 MINUTES_DEFAULT = 60
-# The user who creates the boards for load and drills.
-STAFF = "board-staff"
+STAFF = "board-staff"  # The user who creates the boards for `./board load` and for drills (failure experiments).
 
 
 def log_in(

@@ -1,6 +1,7 @@
 """`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not.
 
-Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database, and the "dumper" lists the uploads.
+Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database. The "dumper" says which uploads the
+database refers to (`uploads.required`), and streams them if they are in an S3 bucket.
 """
 
 import argparse
@@ -27,13 +28,12 @@ from board_cli.upkeep.backups import archive, databases, output, places
 
 # Users' data exports are left out: they are kept for only a day, and could not be erased from a backup afterwards.
 EXPORTS = f"{archive.UPLOADS}/exports/"
-# The exit status when the archive was written and can be restored, but the storage has lost files.
-INCOMPLETE = 3
+INCOMPLETE = 3  # The exit status when the archive was written and can be restored, but the storage has lost files.
 Members = Iterator[tuple[str, Iterator[bytes]]]  # The files of the ZIP archive: (name, chunks of content).
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout, path = places.layout_of(arguments.data), arguments.file
+    layout, path = places.layout_of(arguments.data), arguments.file  # `path` is None for standard output.
     terminal, began = Terminal(stderr=path is None), time.monotonic()
     try:
         _check_board(layout)
@@ -41,28 +41,29 @@ def run(arguments: argparse.Namespace) -> int:
             write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
             readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in _owners(layout)]
             dumper = stack.enter_context(uploads.started(layout, uploads.bucket_of(layout), "dump"))
-            progress, missing = stack.enter_context(terminal.progress()), set[str]()
-            archive.write(write, _members(layout, readers, dumper, missing, progress), missing)
+            progress = stack.enter_context(terminal.progress())
+            missing_uploads = set[str]()  # `_members` fills it, and `archive.write` then lists it in the archive's manifest.
+            archive.write(write, _members(layout, readers, dumper, missing_uploads, progress), missing_uploads)
             # A missing file that the database still refers to is lost. Other missing files were deleted during the backup.
-            is_lost = bool(missing and missing & uploads.required(dumper))
-    except OSError as error:
+            is_lost = bool(missing_uploads and missing_uploads & uploads.required(dumper))
+    except OSError as error:  # The message names the user's file rather than its temporary draft.
         place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
         raise CliError(
             f"no backup was made: {place or 'standard output'}: {error.strerror}; fix that, or choose another place"
         ) from error
     note_backup(layout.data, is_complete=not is_lost)
-    written = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
-    terminal.say(f"wrote {written} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
+    description = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
+    terminal.say(f"wrote {description} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
     if path and path.resolve().is_relative_to(layout.data):
         terminal.say("warning: it is in the data directory, and would be lost with it; move it elsewhere")
-    if missing:
+    if missing_uploads:
         advice = uploads.LOSS_REMEDY if is_lost else "they were deleted while it was written"
-        Terminal(stderr=True).say(f"warning: {uploads.describe_missing(sorted(missing))}; {advice}")
+        Terminal(stderr=True).say(f"warning: {uploads.describe_missing(sorted(missing_uploads))}; {advice}")
     return INCOMPLETE if is_lost else 0
 
 
 def _owners(layout: Layout) -> list[Service]:
-    """Return the services with a database, except new consumers that have never started: those rebuild theirs from Kafka."""
+    """Return the services with a database. A consumer (`group`) that has never started is skipped: it rebuilds from Kafka."""
     owners = [service for service in SERVICES.values() if service.database]
     if containers.is_inside():
         return owners
@@ -93,14 +94,15 @@ def _members(
     """
     tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
     snapshots = databases.take_snapshots(readers)
-    missing.update(uploads.required(dumper))
+    missing.update(uploads.required(dumper))  # Every upload counts as missing until it has been yielded.
     for reader in snapshots:
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
         # Leave out the file that names the S3 bucket: a restored board must not use the bucket of its original.
-        yield from (member for member in _files(archive.KEYS, directory, progress) if member[0] != str(uploads_record.FILE))
+        key_files = _files(archive.KEYS, directory, progress)
+        yield from ((name, content) for name, content in key_files if name != str(uploads_record.FILE))
     if uploads.bucket_of(layout):
-        files = progress.track(uploads.dump(dumper), len(missing) or None, description=archive.UPLOADS)
+        files = progress.track(uploads.dump(dumper), total=len(missing) or None, description=archive.UPLOADS)
     else:
         files = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
     for name, content in files:
@@ -131,7 +133,7 @@ def _files(prefix: str, directory: Path, progress: Progress) -> Members:
 
 
 def _walk(directory: Path) -> Iterator[Path]:
-    """Yield the files below it, following links. Raises OSError if a directory cannot be read."""
+    """Yield the files below `directory`, following links. Raises OSError if a directory cannot be read."""
 
     def fail(error: OSError) -> None:
         if not isinstance(error, FileNotFoundError):

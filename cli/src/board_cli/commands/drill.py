@@ -1,7 +1,7 @@
 """`./board drill NAME`: run a failure experiment, and print its multiple-choice question, the measured answer and the reason.
 
 Without a name it lists the drills. When a web page starts a drill, the supervisor runs this command and passes it the lock that
-allows one drill at a time (`--lock`). A `Text` has a Korean and an English version; a lesson is a claim that a drill tests.
+allows one drill at a time (`--lock`). A `Text` has a Korean and an English version; a lesson is a claim about Kafka to test.
 """
 
 import argparse
@@ -43,20 +43,20 @@ def run(arguments: argparse.Namespace) -> int:
     for number in ENDING:
         signal.signal(number, _end)
     if arguments.lock is None:
-        held = drill_lock.take(layout, definition.name, replicas=arguments.replicas)
+        held_lock = drill_lock.take(layout, definition.name, replicas=arguments.replicas)
     else:
-        held = drill_lock.inherited(layout, arguments.lock)
+        held_lock = drill_lock.inherited(layout, arguments.lock)
     try:
         _ask(terminal, definition, language)
         from_page = arguments.lock is not None
-        drill = Drill(layout, terminal, language, held, arguments.replicas, topic=definition.topics[0], is_watched=from_page)
+        drill = Drill(layout, terminal, language, held_lock, arguments.replicas, topic=definition.topics[0], is_watched=from_page)
         outcome = drills.measure(definition.name, drill)
-        held.report.finish(asdict(outcome))
+        held_lock.report.finish(asdict(outcome))  # The report is the file from which others read the drill's state.
     except BaseException as error:
-        held.report.fail(str(error) or "the drill was interrupted")
+        held_lock.report.fail(str(error) or "the drill was interrupted")
         raise
     finally:
-        held.lock.release()
+        held_lock.lock.release()
     _explain(terminal, definition, outcome, language, definition.single if arguments.replicas == 1 else None)
     return 0
 
@@ -77,7 +77,7 @@ def _ask(terminal: Terminal, definition: Definition, language: str) -> None:
 
 def _explain(terminal: Terminal, definition: Definition, outcome: Outcome, language: str, single: Text | None) -> None:
     """Print the measured answer, and whether it confirms the lesson. `single` is the explanation of a run with one replica."""
-    facts = ", ".join(results(outcome.facts, language))
+    facts = ", ".join(results(outcome.facts, language))  # The measurements, as text.
     if single is not None:
         terminal.say(f"\n{MEASURED_SINGLE.of(language)}: {facts}")
     else:
@@ -88,8 +88,9 @@ def _explain(terminal: Terminal, definition: Definition, outcome: Outcome, langu
         if lesson.drill == definition.name:
             verdict = HOLDS if outcome.holds else DOES_NOT_HOLD
             terminal.say(f"{verdict.of(language)}: {lesson.sentence.of(language)}")
-    terminal.say((single or (definition.why if outcome.holds else definition.otherwise)).of(language))
-    for line in cleaning_up(outcome.facts, language):
+    explanation = definition.why if outcome.holds else definition.otherwise  # `holds`: the result confirms the lesson.
+    terminal.say((single or explanation).of(language))
+    for line in cleaning_up(outcome.facts, language):  # How many posts the drill's cleanup has deleted.
         terminal.say(f"\n{line}")
 
 

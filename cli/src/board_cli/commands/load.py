@@ -1,8 +1,8 @@
 """`./board load`: send mixed reads and writes at a steady rate, and record each write in a ledger file for `./board verify`.
 
-The ledger has every write that got a 2xx, even after Ctrl-C. Each thread owns the articles it wrote, so the ledger has each
-article's writes in order. For a sample of the writes, the delay is measured from the response until the service read-view shows
-the change from its projection (the read model that it builds from Kafka events), as the header `X-Source: projection` tells.
+The ledger has every write that got a 2xx (a "promise"), even after Ctrl-C. Each thread owns the articles it wrote, so the ledger
+has each article's writes in order. For a sample of the writes, the command measures how long the service read-view takes to show
+the change in its projection, the read model that it builds from Kafka events. `Board` is the client of the REST API.
 """
 
 import argparse
@@ -28,19 +28,19 @@ from board_cli.waiting import attempts
 
 THREADS = 8
 ARTICLES_PER_THREAD_MAX = 200
-SAMPLE_SHARE = 0.2
+_ERROR_TEXTS_MAX, _ERROR_TEXT_CHARS_MAX = 20, 160
+SAMPLE_SHARE = 0.2  # The fraction of the writes whose delay is measured.
 VIEW_POLL_SECONDS = 0.01
 SERVER_ERROR = 500
 REACHED_SHARE = 0.9  # A message is shown if the load reaches less than this fraction of the intended rate.
 VIEW_TIMEOUT_SECONDS = 60.0
 MINUTES_TO_END = 10  # How long tokens outlast the load, which still waits for its last writes to appear.
-# The load writes to a board of its own, so that the others stay readable.
-BOARD = ("load", "부하 시험", "Load test")  # Its slug, Korean name and English name.
+BOARD = ("load", "부하 시험", "Load test")  # Slug and names of a message board for the load, so that the others stay readable.
 PAGE_SIZE = "100"
 # The users who write, one for each thread, and those who like.
 WRITERS = tuple(f"load-{number}" for number in range(THREADS))
 LIKERS = tuple(f"reader-{number}" for number in range(40))
-# (action, weight): three reads for two writes.
+# (action, weight): three reads for two writes. Each action is a method of `Worker`, such as `_read`.
 ACTIONS = (
     ("read", 35), ("list", 15), ("popular", 10),
     ("create", 10), ("update", 6), ("like", 12), ("unlike", 3), ("comment", 7), ("uncomment", 1), ("delete", 1),
@@ -62,10 +62,11 @@ class Metrics:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def error(self, kind: str, text: str) -> None:
+        """Increment the counter named `kind`, and count the error's text for the summary."""
         with self.lock:
             setattr(self, kind, getattr(self, kind) + 1)
-            key = text[:160]
-            if key in self.errors or len(self.errors) < 20:
+            key = text[:_ERROR_TEXT_CHARS_MAX]
+            if key in self.errors or len(self.errors) < _ERROR_TEXTS_MAX:
                 self.errors[key] = self.errors.get(key, 0) + 1
 
 
@@ -84,7 +85,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
     metrics = Metrics()
-    stop, hurry = threading.Event(), threading.Event()
+    stop, hurry = threading.Event(), threading.Event()  # `stop` ends the requests; `hurry` also ends the delay measurements.
 
     def end_now(number: int, frame: object) -> None:
         stop.set()
@@ -127,11 +128,11 @@ def _watch(terminal: Terminal, seconds: float, metrics: Metrics, stop: threading
     with terminal.progress(*columns) as progress:
         task = progress.add_task("load", total=seconds, counts="")
         began = time.monotonic()
-        while (passed := time.monotonic() - began) < seconds and not stop.is_set():
-            # The signal handler runs in this thread, and would deadlock if it interrupted `stop.wait` while that holds its lock.
+        while (elapsed_seconds := time.monotonic() - began) < seconds and not stop.is_set():
+            # Not `stop.wait`: the signal handler runs in this thread, and its `stop.set` would deadlock on the event's lock.
             time.sleep(0.2)
             counts = f"{metrics.requests} requests, {metrics.refused + metrics.unanswered} errors"
-            progress.update(task, completed=passed, counts=counts)
+            progress.update(task, completed=elapsed_seconds, counts=counts)
 
 
 @dataclass(frozen=True)
@@ -272,7 +273,7 @@ class Worker:
 
     def _write(self, article: Article, entry: Entry | None, send: Callable[[], Json | None]) -> Json:
         """Send a write. After a timeout or a 5xx, its effect is unknown, so it is recorded as uncertain."""
-        if entry is not None:
+        if entry is not None:  # None for a new comment, which has no id to record until the response arrives.
             self.ledger.sent(entry)
         try:
             return send() or {}
@@ -301,7 +302,7 @@ class Worker:
         return _projected(response) if response is not None else None
 
     def _sample(self, article: Article, shown: Callable[[Json], bool], read: Callable[[], Json | None] | None = None) -> None:
-        """For a random sample of the writes, wait until the projection shows the write, and record the delay."""
+        """For a random sample of the writes, poll `read` (default: by id) until `shown` accepts it; record the delay."""
         if not article.certain or self.rng.random() >= SAMPLE_SHARE:
             return
         began = time.monotonic()
@@ -322,7 +323,7 @@ class Worker:
 
 
 def _projected(response: requests.Response) -> Json:
-    """Return the body of the response if it came from the projection, and otherwise an empty dict."""
+    """Return the body if read-view served it from the projection, and {} if it fell back to the article service."""
     return dict(response.json()) if response.headers.get("X-Source") == "projection" else {}
 
 
@@ -337,6 +338,6 @@ def _print(terminal: Terminal, metrics: Metrics, ledger: Ledger, seconds: float,
     if delays:
         p50, p99 = delays[len(delays) // 2], delays[min(len(delays) - 1, int(len(delays) * 0.99))]
         terminal.say(f"event to view: p50 {p50:.0f} ms, p99 {p99:.0f} ms over {len(delays)} samples")
-    for text, count in sorted(metrics.errors.items(), key=lambda item: -item[1]):
+    for text, count in sorted(metrics.errors.items(), key=lambda item: -item[1]):  # The most frequent first.
         terminal.say(f"  {count} x {text}")
     terminal.say(f"{ledger.count} promises in the ledger {ledger.path}")

@@ -1,7 +1,7 @@
 """`./board move-uploads TO`: move the pictures and exports between the data directory and S3 buckets.
 
-A location is a bucket's URL, or "" for the data directory. Invariant: the location in the file `uploads_record` has every upload.
-So the command copies all files, changes that record, and only then deletes the originals. In containers the operator's variable
+`source` and `target` are bucket URLs, or "" for the data directory. The place that `uploads_record` stores must have every
+upload, so the command copies, changes that record, and only then deletes the originals. In containers the operator's variable
 BOARD_UPLOADS replaces the record, so the command runs twice there: before and after the operator changes the variable.
 """
 
@@ -33,13 +33,13 @@ def run(arguments: argparse.Namespace) -> int:
     if not layout.public_key_file.exists():
         raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
     try:
-        held = lock.take(layout.lock_file)
+        board_lock = lock.take(layout.lock_file)
     except lock.Held as other:
         raise CliError(f"{layout.data} is in use (process {other.pid}); stop the board first with {PROGRAM} down") from None
     try:
         _move(layout, target, arguments, terminal)
     finally:
-        held.release()
+        board_lock.release()
     terminal.say(f"the uploads are in {uploads_record.location(layout.data, target)}, which {PROGRAM} up remembers")
     if uploads_record.bucket_of_shell() not in ("", target):
         terminal.say("unset BOARD_UPLOADS, which names another place")
@@ -47,6 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _bucket(layout: Layout, word: str) -> str:
+    """Parse a command-line argument into a bucket's URL, or "" if it names the data directory."""
     bucket, directory = uploads_record.bucket_in(word), Path(uploads_record.location(layout.data, ""))
     if not bucket and word != DIRECTORY and Path(word).resolve() != directory.resolve():
         raise CliError(f"{word!r} is not allowed; s3://bucket/prefix is, or the word {DIRECTORY} for {directory}")
@@ -54,11 +55,12 @@ def _bucket(layout: Layout, word: str) -> str:
 
 
 def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    """Start, resume or reverse a move. The record is written after each step, so that an interrupted move can be resumed."""
     record = uploads_record.read(layout.data)
     if not record.moving:  # `moving` is [source, target] of an unfinished move.
         if target == record.bucket:
             return
-        if (original := uploads_record.original_of(layout.data)) and not arguments.keep:  # This board is a copy that shares it.
+        if (original := uploads_record.original_of(layout.data)) and not arguments.keep:  # A copied board shares the bucket.
             raise CliError(f"the board in {original} still needs the files in {record.bucket}; add --keep")
         _check_target(layout, target, arguments)
         source = record.bucket
@@ -76,7 +78,7 @@ def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: 
         record.bucket, record.directory = target, str(layout.data)
         uploads_record.write(layout.data, record)
     if not record.keeps_originals:
-        _transfer(layout, "move", source, target, terminal)
+        _transfer(layout, "move", source, target, terminal)  # This second pass deletes the originals.
     record.moving, record.keeps_originals = [], False
     uploads_record.write(layout.data, record)
 
@@ -86,7 +88,7 @@ def _move_in_container(layout: Layout, target: str, arguments: argparse.Namespac
     source = current if arguments.source is None else _bucket(layout, arguments.source)
     if source == target:
         raise CliError(f"the board uses {location} already; name the place that it used before with --from")
-    if target == current:
+    if target == current:  # The second run: BOARD_UPLOADS names the target already.
         _transfer(layout, "copy" if arguments.keep else "move", source, target, terminal)
         return
     _check_target(layout, target, arguments)
@@ -96,18 +98,18 @@ def _move_in_container(layout: Layout, target: str, arguments: argparse.Namespac
 
 
 def _check_target(layout: Layout, target: str, arguments: argparse.Namespace) -> None:
-    if target:
+    if target:  # The bucket must work, and be empty unless --reuse-bucket is given. `if_used` is the error's advice.
         uploads.check(layout, target, if_used="" if arguments.reuse_bucket else "add --reuse-bucket")
 
 
 def _transfer(layout: Layout, action: str, source: str, target: str, terminal: Terminal) -> None:
-    to, count = uploads_record.location(layout.data, target), 0
+    location, count = uploads_record.location(layout.data, target), 0
     try:
-        with uploads.started(layout, source, action, "--to", to) as process, terminal.progress() as progress:
+        with uploads.started(layout, source, action, "--to", location) as process, terminal.progress() as progress:
             task = progress.add_task(action, total=None)
             while json.loads(process.line()):  # The subprocess prints one line per file, and a false value at the end.
                 count += 1
                 progress.advance(task)
     except CliError as error:
         raise CliError(f"{error}. No file is lost; run the command again to resume") from error
-    terminal.say(f"{'copied' if action == 'copy' else 'moved'} {count} file{'s' * (count != 1)} to {to}")
+    terminal.say(f"{'copied' if action == 'copy' else 'moved'} {count} file{'s' * (count != 1)} to {location}")

@@ -46,8 +46,9 @@ def run(arguments: argparse.Namespace) -> int:
 def _watch(data: Path, terminal: Terminal) -> NoReturn:
     record, seconds = Record(data), interval_seconds()
     record.note_start(seconds)
-    note_purge(data)
-    terminal.say(record.finding()[0])  # The status line, which says when the next purge is due.
+    note_purge(data)  # Publishes the record's state for the staff's health page.
+    status_line, _ = record.finding()
+    terminal.say(status_line)
     while True:
         time.sleep(WATCH_SECONDS)
         try:
@@ -59,6 +60,7 @@ def _watch(data: Path, terminal: Terminal) -> NoReturn:
 
 
 def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
+    """Run one purge under its lock, and record a failure. Refuse while a drill (a failure experiment) or broker change runs."""
     layout, state = require_running(data)
     if state.phase != "ready":
         raise CliError(f"the board is {state.phase}; purge when it is ready")
@@ -69,38 +71,40 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         raise CliError("a broker is being added or removed; purge when that has ended")
     record = Record(data)
     try:
-        held = lock.take(record.lock_file)
+        purge_lock = lock.take(record.lock_file)
     except lock.Held:
         raise CliError("another purge is running; wait until it has ended") from None
     try:
-        before = record.history()
+        history = record.history()
         # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.
-        problem = before.problem or "it was interrupted"
-        record.note(replace(before, tried_at=time.time(), failures=before.failures + 1, problem=problem))
+        problem = history.problem or "it was interrupted"
+        record.note(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
         _attempt(layout, record, terminal, is_job=is_job)
     except (CliError, KafkaException, RedisError, OSError) as error:
         problem = _explain(error)
-        # The pause before the next attempt begins now: this one may have waited for longer than that pause.
+        # The retry pause counts from `tried_at`. Reset it, or a long attempt would be retried at once.
         record.note(replace(record.history(), tried_at=time.time(), problem=problem))
         raise CliError(problem) from error
     finally:
         note_purge(data)
-        held.release()
+        purge_lock.release()
 
 
 def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool) -> None:
+    """Purge, and record success as a new `History`, which clears the failure that `_once` has recorded in advance."""
     history = record.history()
     if is_job and not history.is_needed and not _has_something_to_erase(layout):
         record.note(History(erased_until=history.tried_at))
         terminal.say("nothing was deleted or edited since the last purge")
         return
-    record.note(replace(history, is_needed=True))  # If this attempt fails, the log may no longer show the deletions.
+    # A purge removes the deletion events from Kafka. So if it fails halfway, only `is_needed` makes the next job purge again.
+    record.note(replace(history, is_needed=True))
     purge = Purge(layout, terminal)
     with task.completing_waiting_tasks(layout):  # Afterwards, drops the purge tasks that an older release has queued.
         purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
-    for line in purge.remains:
+    for line in purge.remains:  # The places that a purge cannot erase.
         terminal.say(f"not reached: {line}")
 
 

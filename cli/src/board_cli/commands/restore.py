@@ -1,7 +1,8 @@
 """`./board restore FILE --data DIR`: create a data directory from a backup. All checks run before the first change.
 
 The directory gets no broker data and no read models. The first start creates a new cluster, and publishes the databases to it.
-A "loader" is a service's `manage.py load_rows` subprocess. `restore_marker` exists after an interrupted restore.
+A "loader" is a service's `manage.py load_rows` subprocess. `restore_marker` exists after an interrupted restore, whose leftovers
+may be replaced. `containers.is_inside` is true under Docker Compose and Kubernetes, and `helm_release` only in Kubernetes.
 """
 
 import argparse
@@ -28,8 +29,7 @@ from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, destination, places
 from board_cli.upkeep.backups.archive import DATABASES, KEYS, UPLOADS, Archive, database_member
 
-# The estimated size of a database with its indexes, as a multiple of the size of its rows.
-GROWTH = 2
+GROWTH = 2  # The estimated size of a database with its indexes, as a multiple of the size of its rows.
 COMPOSE_COMMAND = "docker compose run --rm -T restore - < FILE"
 FROM_INPUT = "restore - < FILE"
 
@@ -85,13 +85,13 @@ def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
 
 def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
     """Open the archive as a seekable file. Input from a pipe is copied to a temporary file."""
-    piped = containers.piped_command(FROM_INPUT) if containers.is_inside() else FROM_INPUT
+    pipe_command = containers.piped_command(FROM_INPUT) if containers.is_inside() else FROM_INPUT
     if path is None and sys.stdin.isatty():
-        raise CliError(f"standard input is a terminal; use: {piped}")
+        raise CliError(f"standard input is a terminal; use: {pipe_command}")
     try:
         file = stack.enter_context(path.open("rb")) if path else sys.stdin.buffer
     except OSError as error:
-        remedy = f"use: {piped}" if containers.is_inside() else "name a file that the command backup has written"
+        remedy = f"use: {pipe_command}" if containers.is_inside() else "name a file that the command backup has written"
         raise CliError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
     if file.seekable():
         return file
@@ -107,25 +107,26 @@ def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
 
 
 def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) -> None:
+    """Check the disk space, the archive and each dump's migrations. Then write the databases, keys and uploads."""
     for name in archive.services:
         if name not in SERVICES or not SERVICES[name].database:
             raise CliError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
     total = sum(archive.sizes.values())
-    on_disk = {name: size for name, size in archive.sizes.items() if not (bucket and name.startswith(f"{UPLOADS}/"))}
+    sizes_on_disk = {name: size for name, size in archive.sizes.items() if not (bucket and name.startswith(f"{UPLOADS}/"))}
     row_bytes = sum(archive.sizes[database_member(name)] for name in archive.services)
-    destination.check_space(layout, sum(on_disk.values()) + (GROWTH - 1) * row_bytes)
+    destination.check_space(layout, sum(sizes_on_disk.values()) + (GROWTH - 1) * row_bytes)  # The sum has the rows once already.
     command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)
     with ExitStack() as stack:
         loaders = [stack.enter_context(databases.started(layout, SERVICES[name], *command)) for name in archive.services]
         uploader = stack.enter_context(uploads.started(layout, bucket, "load")) if bucket else None
         progress = stack.enter_context(terminal.progress())
         archive.check(partial(progress.advance, progress.add_task("checking", total=total)))
-        rows = {loader: _send_header(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
+        chunks_by_loader = {loader: _send_header(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
         advance = partial(progress.advance, progress.add_task("restoring", total=total))
         with destination.filling(layout):  # Locks the directory, and removes the new files after a failure.
-            for loader, chunks in rows.items():
+            for loader, chunks in chunks_by_loader.items():
                 _load(layout, loader, chunks, advance)
-            _write_files(layout, archive, on_disk, advance)
+            _write_files(layout, archive, sizes_on_disk, advance)
             if uploader is not None:
                 uploads.load(uploader, archive, advance)
                 if not containers.is_inside():
@@ -136,9 +137,9 @@ def _send_header(loader: databases.Database, chunks: Iterator[bytes]) -> Iterato
     """Send the dump's header, which the service accepts if it knows those migrations, and return the remaining chunks."""
     header, rest = b"", b""
     for chunk in chunks:
-        more, end, rest = chunk.partition(b"\n")
-        header += more
-        if end:
+        header_part, newline, rest = chunk.partition(b"\n")
+        header += header_part
+        if newline:
             break
     loader.send(header + b"\n")
     loader.line()  # Waits for the service to accept the header.
@@ -154,12 +155,12 @@ def _load(layout: Layout, loader: databases.Database, chunks: Iterator[bytes], a
             advance(len(chunk))
         loader.finish()
     except BaseException:
-        loader.kill()  # before its files are removed
+        loader.kill()  # It must not write any more when `destination.filling` removes its files.
         raise
 
 
 def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance: Callable[[int], None]) -> None:
-    """Write the keys and uploads, readable only by their owner."""
+    """Write the keys and uploads, readable only by their owner. In Kubernetes the keys are skipped: a Secret holds them."""
     directories = set()
     for name in names:
         if name.startswith(f"{DATABASES}/") or (containers.helm_release() and name.startswith(f"{KEYS}/")):
@@ -173,5 +174,5 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
         directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
     if not containers.is_inside():
         first_location.note_unknown(layout.data)  # Marks the board as a copy, if the backup does not say where it came from.
-    for directory in directories:
+    for directory in directories:  # Fsync them too, so that the new names survive a crash.
         sync(directory)

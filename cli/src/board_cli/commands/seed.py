@@ -33,10 +33,8 @@ IMPORT_TIMEOUT_SECONDS = 120.0
 SHOWN_TIMEOUT_SECONDS = 120.0
 POLL_SECONDS = 0.1
 SMALL_POSTS, SMALL_CROWD = 30, 20  # The sizes for --small.
-# Korean for "operator": a name that no other user can have.
-STAFF = "운영자"
-# Maps each kind of record to the service that imports it.
-OWNERS = {"articles": "article", "comments": "comment", "views": "web"}
+STAFF = "운영자"  # Korean for "operator": a name that no other user can have.
+OWNERS = {"articles": "article", "comments": "comment", "views": "web"}  # The service that imports each kind of record.
 
 
 def run(arguments: argparse.Namespace) -> int:

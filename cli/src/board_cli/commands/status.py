@@ -41,52 +41,52 @@ def run(arguments: argparse.Namespace) -> int:
     state.processes = [process for process in state.processes if process.name in specs]
     terminal = Terminal()
     healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
-    run = drill_lock.latest(layout)
-    if run is not None and run.state == "running":
-        terminal.say(f"drill: {run.name}, began {run.began}, started by {run.by or 'a shell'}")
+    drill = drill_lock.latest(layout)
+    if drill is not None and drill.state == "running":
+        terminal.say(f"drill: {drill.name}, began {drill.began}, started by {drill.by or 'a shell'}")
     healthy &= _show_log(terminal, layout)
     for service in SERVICES.values():
-        if service.jobs:
+        if service.jobs:  # Its periodic job compares its read model with its "origins", the services that own the data.
             terminal.say(f"{service.name} and its origins: {_comparison(layout.url(service))}")
-    ready = [process.name for process in state.processes if process.status == "ready"]
-    findings = find_problems({name: url for name in ready if (url := specs[name].metrics_url) is not None})
+    ready_names = [process.name for process in state.processes if process.status == "ready"]
+    findings = find_problems({name: url for name in ready_names if (url := specs[name].metrics_url) is not None})
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not any(finding.is_fault for finding in findings)
     if layout.unfinished_republish_marker.exists():
         terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
         healthy = False
-    if unfinished := layout.membership.unfinished:
-        is_running = lock.holder(layout.drill_lock_file) is not None
-        terminal.say(f"brokers: {'one is being added or removed' if is_running else unfinished}")
+    if resume_advice := layout.membership.unfinished:
+        is_running = lock.holder(layout.drill_lock_file) is not None  # `./board brokers` holds the lock of the drills.
+        terminal.say(f"brokers: {'one is being added or removed' if is_running else resume_advice}")
         healthy &= is_running  # A change of the brokers is a fault only if it was interrupted.
-    purge, is_fault = Record(layout.data).finding()
-    if purge:
-        terminal.say(purge)
+    purge_line, is_fault = Record(layout.data).finding()
+    if purge_line:
+        terminal.say(purge_line)
     healthy &= not is_fault
     terminal.say("healthy" if healthy else f"not healthy (phase {state.phase})")
     return 0 if healthy else 1
 
 
 def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSpec]) -> bool:
-    """Print the table of processes, and return whether all are healthy."""
+    """Print the table of processes, and return whether all are healthy. Long health texts are printed below the table."""
     table = plain_table("process", "pid", "port", "state", "restarts", "health")
-    healthy, faults = state.phase == "ready", []
+    healthy, details = state.phase == "ready", []
     for process in state.processes:
         spec = specs[process.name]
         health = _health(process, spec)
         if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS, NOT_READY, MAIL_WAITS)):
-            faults.append(f"{process.name.removesuffix(' worker')} {health}")
+            details.append(f"{process.name.removesuffix(' worker')} {health}")
             health = health.partition(":")[0]
         if health.startswith(NOTED):
-            faults.append(f"{process.name}: {health.removeprefix(NOTED)}")
+            details.append(f"{process.name}: {health.removeprefix(NOTED)}")
             health = "ok"
         healthy &= health == "ok"
         name = f"{process.name} ({spec.kind})" if spec.kind else process.name
         table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
     terminal.show(table)
-    for fault in faults:
-        terminal.say(fault)
+    for detail in details:
+        terminal.say(detail)
     return healthy
 
 
@@ -98,9 +98,9 @@ def _show_containers(terminal: Terminal, layout: Layout) -> bool:
     faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
     for line in faults or ["the log and the databases agree"]:
         terminal.say(line)
-    if mail := _mail_problem(layout):
-        terminal.say(mail)
-    return not faults and not mail and set(healths.values()) == {"ok"}
+    if mail_problem := _mail_problem(layout):
+        terminal.say(mail_problem)
+    return not faults and not mail_problem and set(healths.values()) == {"ok"}
 
 
 def _mail_problem(layout: Layout) -> str | None:
@@ -119,7 +119,7 @@ def _health(process: ProcessState, spec: ProcessSpec) -> str:
 
 
 def _readiness(url: str) -> str:
-    """Return the health text for a /readyz URL. The first warning that is present wins; an absent one raises and is skipped."""
+    """Return the health text for a /readyz URL. Each `suppress` block tries one warning, and falls through if it is absent."""
     try:
         response = probe(url, PROBE_TIMEOUT_SECONDS)
     except requests.RequestException as error:
@@ -145,30 +145,30 @@ def _problems(response: requests.Response) -> str:
 
 
 def _comparison(url: str) -> str:
-    """Describe the last run of the job that compares a projection with the owning services."""
+    """Describe the last run of the job that compares a service's read model with the services that own the data."""
     try:
         response = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
         if response.status_code == requests.codes.not_found:
             return "not compared yet"
         response.raise_for_status()
-        found = response.json()
+        report = response.json()
     except (requests.RequestException, ValueError) as error:
         return f"no answer ({type(error).__name__})"
-    text = f"compared {found['compared']} articles at {found['began']}, repaired {found['repaired']}"
-    if found["problem"]:
-        return f"{text}, ended early: {found['problem']}"
-    return text if found["complete"] else f"{text}, the next run continues"
+    text = f"compared {report['compared']} articles at {report['began']}, repaired {report['repaired']}"
+    if report["problem"]:
+        return f"{text}, ended early: {report['problem']}"
+    return text if report["complete"] else f"{text}, the next run continues"
 
 
 def _show_log(terminal: Terminal, layout: Layout) -> bool:
-    """Show the groups' lag, and check the topic that records when partitions were added. Return whether all is well."""
+    """Show the groups' lag, and check the history topic, which records when partitions were added. Return False on a fault."""
     try:
         positions = group_positions(layout.bootstrap_servers)
     except BrokerSilent as silent:
         terminal.say(f"groups: {silent}")
         return False
     terminal.say(f"groups: total lag {sum(position.lag or 0 for position in positions)}")
-    # That topic exists only if the board's topics have grown beyond the default number of partitions.
+    # The history topic exists only if the board's topics have grown beyond the default number of partitions.
     needs_history = any(position.topic in TOPICS and position.partition >= partitions.DEFAULT for position in positions)
     if needs_history and (problem := partitions.problem(layout.bootstrap_servers)):
         terminal.say(f"partitions: {problem}")

@@ -47,7 +47,8 @@ def run(arguments: argparse.Namespace) -> int:
     brokers = arguments.brokers if stored_brokers is None else stored_brokers.initial_count
     layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
     # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
-    requested, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
+    requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
+    is_new = not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
     layout = replace(layout, secure=is_secure)
     terminal = Terminal()
@@ -58,7 +59,7 @@ def run(arguments: argparse.Namespace) -> int:
     if warning := address.warning_if_forgotten(layout.data, public_url):
         terminal.say(f"board: {warning}")
     if uploads_record.bucket_of_shell():
-        check_data_directory(layout)  # The bucket is recorded there.
+        check_data_directory(layout)  # `prepare_start` records the S3 bucket of BOARD_UPLOADS in that directory.
     uploads.prepare_start(layout, warn=lambda text: terminal.say(f"board: {text}"))
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
     supervisor.run(on_ready=lambda: _announce(terminal, layout, offers_link=not arguments.without_link))
@@ -76,7 +77,7 @@ def _cluster() -> tuple[str, str]:
     if servers := external_broker():
         return servers, file.path
     if EXTERNAL_BROKER in os.environ:  # Set but empty: use own brokers, whatever cluster the file names.
-        return "", "" if file.is_secured else file.path
+        return "", ("" if file.is_secured else file.path)  # Another cluster's security settings do not fit own brokers.
     if file.is_secured and not file.bootstrap_servers:
         raise CliError(
             f"{KAFKA_CONFIG} has the security settings of a cluster, but nothing names its brokers; set {EXTERNAL_BROKER}, or "
@@ -92,8 +93,8 @@ def external_broker() -> str:
 
 def _checked(name: str, value: str) -> str:
     if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", address) for address in value.split(",")):
-        shown = value.rpartition("@")[2]  # The part before the @ may be a password.
-        raise CliError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
+        safe_value = value.rpartition("@")[2]  # The part before the @ may be a password.
+        raise CliError(f"{name}={safe_value!r} is not allowed: host:port, several with commas between")
     return value
 
 
@@ -175,17 +176,17 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
 
 def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
     """Print the supervisor's log. Return 0 at the line "ready", or the exit status if it ends before that."""
-    began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
+    began, timeout_seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
     with log_path.open(encoding="utf-8", errors="replace") as log:
-        while time.monotonic() < began + seconds:
-            ended = process.poll() is not None  # Checked before reading, so that its last lines are not missed.
+        while time.monotonic() < began + timeout_seconds:
+            has_ended = process.poll() is not None  # Checked before reading, so that its last lines are not missed.
             for line in log.read().splitlines():
                 terminal.say(line)
                 if line == "ready":
                     return 0
                 if line.startswith("board: republishing"):
-                    seconds = REPUBLISH_TIMEOUT_SECONDS
-            if ended:
+                    timeout_seconds = REPUBLISH_TIMEOUT_SECONDS
+            if has_ended:
                 return process.returncode or 1
             time.sleep(POLL_SECONDS)
-    raise CliError(f"the board was not ready within {seconds:.0f} s; see {log_path}")
+    raise CliError(f"the board was not ready within {timeout_seconds:.0f} s; see {log_path}")

@@ -7,7 +7,7 @@ the file of acknowledged writes ("promises") that `./board load` keeps. The chec
 3. the log is complete, and the counts in its newest events equal those of the owning services
 4. the popular lists equal those computed from the log, read again from its beginning
 5. the search index has the owning services' articles and comments, and finds them
-6. each member has one notification for every cause in the log, and no others
+6. each member has one notification for every cause (an event that should notify them) in the log, and no others
 7. the storage of uploads has the files of every picture
 """
 
@@ -57,7 +57,7 @@ class Findings:
     """The result of one comparison pass. `complete` is whether read-view reported its projection as complete."""
 
     differences: Differences
-    origins: SourceData
+    origins: SourceData  # The data of the owning services.
     log: LogView
     promises: int
     complete: bool = True
@@ -66,10 +66,11 @@ class Findings:
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
+    action = "forget" if arguments.forget_lost_files else "missing"  # Both list the missing files; "forget" drops their pictures.
     try:
-        with uploads.started(layout, uploads.bucket_of(layout), "forget" if arguments.forget_lost_files else "missing") as files:
+        with uploads.started(layout, uploads.bucket_of(layout), action) as file_checker:
             findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
-            missing = json.loads(files.line())
+            missing = json.loads(file_checker.line())
     except (Refused, NoResponse) as error:
         raise CliError(f"verification could not be completed: {error}") from error
     if arguments.forget_lost_files:
@@ -84,22 +85,22 @@ def run(arguments: argparse.Namespace) -> int:
 def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     """Compare until nothing differs, or the log has stopped growing.
 
-    A difference that no later event explains counts, even if it has disappeared since: read-view repairs missing data by asking
-    the owning service, so a mere request can hide the difference.
+    The first pass with differences is kept until the log grows, and is reported even if later passes find none. The reason is
+    that read-view repairs missing data when it is requested, so the comparison itself can hide a real difference.
     """
-    events, grew_at = -1, 0.0
-    unexplained: Findings | None = None
+    event_count, grew_at = -1, 0.0
+    first_mismatch: Findings | None = None
     while True:
         findings = _compare(layout, terminal, deadline)
         now = time.monotonic()
-        if findings.log.events != events:
-            events, grew_at, unexplained = findings.log.events, now, None
+        if findings.log.events != event_count:
+            event_count, grew_at, first_mismatch = findings.log.events, now, None
         if findings.differences.texts and findings.complete:
-            unexplained = unexplained or findings
-        if unexplained is None and not findings.differences.texts:
+            first_mismatch = first_mismatch or findings
+        if first_mismatch is None and not findings.differences.texts:
             return findings
         if now - grew_at > QUIET_SECONDS or now > deadline:
-            return unexplained or findings
+            return first_mismatch or findings
         time.sleep(POLL_SECONDS)
 
 
@@ -108,42 +109,42 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
     # Whether a user likes an article can be read only with that user's token.
     board = Board.of(layout, tokens_of(layout, people))
-    # The posts, comments and likes of a deleted account are deleted too.
-    left = who_has_left(layout, people)
-    promised = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in left]
+    # The posts, comments and likes of a deleted account are deleted too, so its promises are skipped.
+    deleted_users = who_has_left(layout, people)
+    promises = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in deleted_users]
     differences = Differences()
     with terminal.progress() as progress:
         log = read_log(layout.bootstrap_servers)
         differences.texts += log.lacks()  # The partitions that have lost events.
-        # After reading the log, so that the projections have applied everything in it.
-        behind = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
-        if behind:
-            raise CliError("the groups do not reach the end: " + "; ".join(behind))
-        # Only this response's headers matter: they say whether the projection is complete, or has evicted old articles.
-        listed = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
+        # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
+        lag_descriptions = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
+        if lag_descriptions:
+            raise CliError("the groups do not reach the end: " + "; ".join(lag_descriptions))
+        # Any list will do: its headers say whether the projection is complete. Evicting old articles counts as complete.
+        list_response = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
         sources = SourceData.read(board, log, ledger, progress)
-        compare_ledger(board, promised, sources, differences, progress)
+        compare_ledger(board, promises, sources, differences, progress)
         compare_views(board, sources, log, differences, progress)
         compare_popular(board, log, differences)
         compare_search(board, sources, differences, progress)
         _compare_notifications(layout, log, differences, progress)
     board.close()
-    is_complete = listed.headers.get("X-Source") == "projection" or EVICTED in listed.headers
+    is_complete = list_response.headers.get("X-Source") == "projection" or EVICTED in list_response.headers
     return Findings(differences, sources, log, len(ledger), is_complete)
 
 
 def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
     """Compare each member's notifications with the log. This needs their tokens, because notifications are private."""
     people, tokens = people_in(log.causes), dict[str, str]()
-    for first in range(0, len(people), TOKENS_AT_ONCE):
-        batch = frozenset(people[first : first + TOKENS_AT_ONCE])
-        left = who_has_left(layout, batch)
-        tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in left}
+    for start in range(0, len(people), TOKENS_AT_ONCE):
+        batch = frozenset(people[start : start + TOKENS_AT_ONCE])
+        deleted_users = who_has_left(layout, batch)
+        tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in deleted_users}
     with closing(Board.of(layout, tokens)) as board:
-        # The notification worker reports that it has caught up slightly after its lag is 0. Until then, responses lack texts.
-        if reader := next(iter(tokens), None):
-            read = partial(board.call, "notification", "GET", "notifications", by=reader)
-            wait_until(lambda: not read().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)
+        # Responses are `delayed`, and lack their texts, until shortly after the notification worker's lag is 0. Wait for that.
+        if any_member := next(iter(tokens), None):
+            read_notifications = partial(board.call, "notification", "GET", "notifications", by=any_member)
+            wait_until(lambda: not read_notifications().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)
         members = progress.track(tokens, description="comparing the notifications")
         fetch = partial(board.pages, "notification", "notifications/all")
         compare_notifications(log.causes, members, lambda user_id: fetch(by=user_id), differences)

@@ -2,7 +2,7 @@
 
 The constants below are YAML templates, in which `_blocks` replaces upper-case placeholders such as HOLDERS, TOPICS and MOUNTS.
 Anchors such as `*ours` and `*healthy` are defined in the hand-written part. `service.keys` is true for the one service, web, that
-has the signing keys and serves the pages.
+has the signing keys and serves the pages. A container's `kind` is its role in a service: keys, migrate, web, worker or jobs.
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,8 +17,9 @@ SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 
-# These containers run `board_cli.compose.security`. `secrets` keeps running to renew the certificates every day. Brokers read
-# their users only at startup, so they are restarted when it is replaced. Their image runs as root.
+# `secrets` writes the certificates and passwords into a volume for each recipient (HOLDERS), and renews certificates daily.
+# Brokers read their users only at startup, so they restart when `secrets` is replaced. `acls` sets the ACLs and adds partitions.
+# The image of both containers runs as root.
 SECURING = """
   secrets:
     <<: *ours
@@ -56,9 +57,9 @@ SECURING = """
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
-# Docker Compose replaces $$ by a $ for the shell. A listening broker may not have joined the cluster yet, and then there are too
-# few for three replicas: hence the retries. Then the feature levels rise, as in `board_cli.startup.feature_levels`.
-# With share groups a Celery worker makes its own topics; without them periodic jobs need one each.
+# Creates the topics ($$ is Compose's escape for $). It retries, because three replicas need all brokers to have joined. Then it
+# raises the feature levels, as `board_cli.startup.feature_levels` does. If the cluster lacks share groups (KIP-932), it also
+# creates a topic for each service's periodic jobs (QUEUES); with share groups, the Celery workers create their own.
 TOPICS_ONCE = """
   topics:
     <<: *ours
@@ -110,8 +111,8 @@ TOPICS_ONCE = """
         done
 """
 # Gives each service a database, a role that owns it and can open no other, and a random password in a volume that only that
-# service mounts. It runs at every start, and so also hands over the tables that the superuser made in earlier versions.
-# REASSIGN OWNED cannot do that for the superuser; a table's indexes and sequences follow the table.
+# service mounts. It runs at every start, and gives that role the tables that the superuser made in earlier versions. It uses
+# ALTER TABLE, which includes indexes and sequences, because REASSIGN OWNED does not work for the superuser.
 DATABASES_ONCE = r"""
   databases:
     image: postgres:17
@@ -180,7 +181,7 @@ PURGING = """
       test: [CMD, sh, -c, *probe, probe, test, -s, /data/purge/schedule.json]
 """
 # `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` sends the restored data
-# to Kafka. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
+# to Kafka. `up --wait` fails if a container exits that nothing depends on, so the periodic jobs depend on `republish`.
 RESTORING = """
   restore:
     <<: *ours
@@ -225,11 +226,10 @@ def write() -> bool:
 
 
 def scale_override(services: Iterable[Service]) -> str:
-    """Return the text of docker-compose.scale.yml."""
     text = SCALING
     for service in services:
-        first = 8000 + 10 * service.port
-        ports = f"${{{service.variable}_PORTS:-{first}-{first + 9}}}"
+        first_port = 8000 + 10 * service.port
+        ports = f"${{{service.variable}_PORTS:-{first_port}-{first_port + 9}}}"
         text += f'  {service.name}:\n    ports: !override ["{_address(service)}:{ports}:8000"]\n'
     return text
 
@@ -248,24 +248,27 @@ def renewed(text: str, services: Iterable[Service]) -> str:
 
 
 def _blocks(services: list[Service]) -> Iterator[str]:
-    holders = {f"{name}-secrets": name for name in ("authority", "brokers", "valkey", "admin")}
-    holders |= {_secrets(service): f"services/{service.name}" for service in services}
-    yield SECURING.replace("HOLDERS", ", ".join(f"{volume}:{SECRETS}/{directory}" for volume, directory in holders.items()))
+    """Yield the generated YAML in order: setup containers, services, command containers, and volumes."""
+    secret_volumes = {f"{name}-secrets": name for name in ("authority", "brokers", "valkey", "admin")}  # volume: subdirectory
+    secret_volumes |= {_secrets(service): f"services/{service.name}" for service in services}
+    yield SECURING.replace(
+        "HOLDERS", ", ".join(f"{volume}:{SECRETS}/{directory}" for volume, directory in secret_volumes.items())
+    )
     topics = TOPICS_ONCE.replace("VERSION", __version__).replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(GROUPS))
     yield topics.replace("QUEUES", " ".join(service.jobs_topic for service in services if service.jobs))
     owners = [service for service in services if service.database]
     databases = DATABASES_ONCE.replace("DATABASES", " ".join(owner.name for owner in owners)).replace("DIRECTORY", PASSWORDS)
     yield databases.replace("MOUNTS", ", ".join(_password(owner) for owner in owners))
-    keys = [f"{service.name}-keys" for service in services if service.keys]
+    key_containers = [f"{service.name}-keys" for service in services if service.keys]
     for service in services:
-        yield from _service(service, keys)
-    started = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
-    logs = ", ".join(f"broker-{node}:{BROKERS_DIRECTORY}/broker-{node}:ro" for node in range(1, BROKERS + 1))
+        yield from _service(service, key_containers)
+    dependencies = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
+    log_mounts = ", ".join(f"broker-{node}:{BROKERS_DIRECTORY}/broker-{node}:ro" for node in range(1, BROKERS + 1))
     commands = (COMMANDS + RESTORING + PURGING).replace("IMAGE", services[0].name).replace("MARK", MARK)
-    commands = commands.replace("STARTED", started).replace("LOGS", logs)
+    commands = commands.replace("STARTED", dependencies).replace("LOGS", log_mounts)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
     yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
-    yield "".join(f"  {volume}:\n" for volume in holders)
+    yield "".join(f"  {volume}:\n" for volume in secret_volumes)
 
 
 def _secrets(service: Service) -> str:
@@ -281,20 +284,20 @@ def _password(service: Service) -> str:
 def _service(service: Service, keys: list[str]) -> Iterator[str]:
     """Yield the containers of a service: one-time commands, web process, worker, and periodic jobs."""
     name = service.name
-    once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}  # Dependencies of all services.
-    own: dict[str, str] = {}  # Dependencies on this service's own setup containers.
+    common_needs = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}
+    own_needs: dict[str, str] = {}  # Dependencies on this service's own setup containers.
     if service.keys:
         yield _container(service, "keys", {"secrets": "healthy"}, first=True)
-        own[f"{name}-keys"] = "completed"
+        own_needs[f"{name}-keys"] = "completed"
     if service.database:
-        yield _container(service, "migrate", own | {"secrets": "healthy", "databases": "completed"}, first=not own)
-        own[f"{name}-migrate"] = "completed"
-    yield _container(service, "web", once | own, first=not own)
-    # Only one container defines the build; Compose builds the image before it starts containers that depend on that one.
-    own = own or {name: "started"}
-    yield _container(service, "worker", once | own)
+        yield _container(service, "migrate", own_needs | {"secrets": "healthy", "databases": "completed"}, first=not own_needs)
+        own_needs[f"{name}-migrate"] = "completed"
+    yield _container(service, "web", common_needs | own_needs, first=not own_needs)
+    # The worker must depend on the container that builds the image. Without a setup container, that is the web container.
+    own_needs = own_needs or {name: "started"}
+    yield _container(service, "worker", common_needs | own_needs)
     if service.jobs:
-        yield _container(service, "jobs", once | own | {"republish": "completed"})
+        yield _container(service, "jobs", common_needs | own_needs | {"republish": "completed"})
 
 
 def _container(service: Service, kind: str, needs: dict[str, str], *, first: bool = False) -> str:
@@ -317,9 +320,9 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
     volumes += [f"{_secrets(service)}:{SECRETS}:ro"]
     volumes += [f"{_password(service)}:ro"] * service.database  # Multiplying by a bool adds the list only if it is true.
-    # Mounted only so that `down --volumes` removes them. A stale ledger of writes would make `verify` report lost posts.
+    # `down --volumes` removes only mounted volumes. A leftover ledger of `load`'s writes would make `verify` report lost posts.
     volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
-    # The uploads are where the commands back them up.
+    # Web stores its uploads in the volume `data`, where the backup command reads them.
     volumes += ["data:/data"] * (service.keys and kind in ("web", "worker"))
     lines += [f"    volumes: [{', '.join(volumes)}]"]
     if needs:

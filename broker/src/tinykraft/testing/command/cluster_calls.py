@@ -22,9 +22,9 @@ from tinykraft.testing.settings import CLIENT_ID
 from tinykraft.testing.waiting import wait_until
 
 POLL_S = 0.02
-# A broker may be paused while it is being asked; the next try then goes to another.
+# A Metadata request times out early, because its broker may get paused; the retry then goes to another broker.
 LOOKUP_TIMEOUT_S = 3.0
-# The limit for replicas and partitions: the replication factor has 16 bits, and a broker's own limit on partitions is lower.
+# The largest int16, the protocol's type for a replication factor. It caps partitions too, which brokers limit further.
 COUNT_MAX = 32767
 BAD_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_PARTITIONS)
 T = TypeVar("T")
@@ -49,7 +49,7 @@ def client_fields(client: ClientSettings) -> dict[str, object]:
 
 
 class ClusterCalls:
-    """The handlers of these calls. They hold no lock, so a call that waits blocks no other."""
+    """The handlers, which take no lock, so a waiting call blocks no other. A "view" is one broker's own Metadata response."""
 
     def __init__(self, cluster: Cluster, nodes: NodeCalls, faults: FaultCalls) -> None:
         self._cluster, self._nodes, self._faults = cluster, nodes, faults
@@ -82,39 +82,35 @@ class ClusterCalls:
         for field, count in (("partitions", partitions), ("replicas", replicas)):
             if count is not None and not 1 <= count <= COUNT_MAX:
                 raise ValueError(f"a topic has 1 to {COUNT_MAX} {field}, not {count}")
-        chosen = f"topic-{secrets.token_hex(topics.SUFFIX_BYTES)}" if name is None else name
+        topic = f"topic-{secrets.token_hex(topics.SUFFIX_BYTES)}" if name is None else name
         try:
             with Connections(self._cluster.healthiest_servers, CLIENT_ID, security=self._security) as connections:
                 topics.create_named(
-                    connections, chosen, partitions, as_texts(configs), replicas=replicas or topics.BY_DEFAULT, replace=replace
+                    connections, topic, partitions, as_texts(configs), replicas=replicas or topics.BY_DEFAULT, replace=replace
                 )
         except KafkaError as error:
             if error.code in BAD_TOPIC:
                 raise ValueError(explain(error)) from None
             raise
 
-        def is_known() -> bool:  # while the network is cut, some brokers cannot learn of the topic, so only one is asked
-            views = (
-                [self._metadata(self._cluster.healthiest_servers, [chosen])] if self._cluster.is_cut else self._views([chosen])
-            )
+        def has_leaders() -> bool:  # during a network cut, some brokers cannot learn of the topic, so only one is asked
+            views = [self._metadata(self._cluster.healthiest_servers, [topic])] if self._cluster.is_cut else self._views([topic])
             return all(sum(state.leader_id >= 0 for state in view.topics[0].partitions) >= partitions for view in views)
 
-        self._wait(is_known, f"topic {chosen!r} was created, but not every broker knows its leaders")
-        return {"name": chosen}
+        self._wait(has_leaders, f"topic {topic!r} was created, but not every broker knows its leaders")
+        return {"name": topic}
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Wait until every broker reports full ISRs. All are asked, because a resumed or reconnected one has stale metadata."""
 
         def check() -> bool:
-            views, live = self._views(None), set(self._responsive(self._cluster.broker_ids))
+            views = self._views(None)
+            live_ids = set(self._responsive(self._cluster.broker_ids))
             states = [state for view in views for topic in view.topics for state in topic.partitions]
-            return (
-                bool(views)
-                and all(live <= {broker.node_id for broker in view.brokers} for view in views)
-                and all(
-                    state.leader_id in live and live.intersection(state.isr_nodes) == set(state.replica_nodes) for state in states
-                )
-            )
+            are_all_listed = all(live_ids <= {broker.node_id for broker in view.brokers} for view in views)  # so none is fenced
+            are_leaders_live = all(state.leader_id in live_ids for state in states)
+            are_isrs_full = all(live_ids.intersection(state.isr_nodes) == set(state.replica_nodes) for state in states)
+            return bool(views) and are_all_listed and are_leaders_live and are_isrs_full
 
         self._wait(check, "a broker is fenced, or replicas are out of sync", timeout_s)
 
@@ -123,8 +119,8 @@ class ClusterCalls:
         self._nodes.mend()  # undo all node and network failures
         self.wait_until_in_sync()
         if self._cluster.credentials is not None:
-            first, present = set(self._cluster.credentials.security.acls), self._cluster.acls()  # restore the initial ACLs
-            self._cluster.change_acls(add=first - present, remove=present - first)
+            initial_acls, current_acls = set(self._cluster.credentials.security.acls), self._cluster.acls()
+            self._cluster.change_acls(add=initial_acls - current_acls, remove=current_acls - initial_acls)
         self._faults.forget_requests()
 
     def _delete_topic(self, name: str) -> None:
@@ -134,11 +130,11 @@ class ClusterCalls:
         def find() -> dict[str, object]:  # an empty result makes `_wait` try again
             states = self._metadata(self._cluster.healthiest_servers, [name]).topics[0].partitions
             if (state := next((candidate for candidate in states if candidate.partition_index == index), None)) is None:
-                # A client may have created it through another broker a moment ago.
+                # The topic may just have been created through another broker, so retry briefly before reporting it missing.
                 if time.monotonic() - began < min(timeout_s, LOOKUP_TIMEOUT_S):
                     return {}
                 raise LookupError(f"partition {index} of topic {name!r} does not exist; create it with --topic or POST /topics")
-            # For a while after a kill or a pause, the metadata still names the old leader.
+            # For a while after a kill or a pause, the metadata still names the old leader, so retry until it changes.
             if state.leader_id not in self._responsive(self._cluster.broker_ids):
                 return {}
             return {"leader": state.leader_id, "isr": sorted(state.isr_nodes), "replicas": list(state.replica_nodes)}
@@ -176,6 +172,8 @@ class ClusterCalls:
         return {node_id: node for node_id, node in nodes.items() if node_id in node_ids and node.running and not node.paused}
 
     def _wait(self, find: Callable[[], T], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> T:
+        """Poll `find` until its result is truthy, and return that. `what` describes the problem in the TimeoutError."""
+
         def message() -> str:
             voters = self._cluster.controller_ids
             has_majority = 2 * len(self._responsive(voters)) > len(voters)

@@ -23,15 +23,15 @@ OWN_SETTINGS = {
     *("node.id", "broker.id", "process.roles", "listeners", "advertised.listeners", VOTERS, BOOTSTRAP_SERVERS),
     *("log.dir", "log.dirs", "metadata.log.dir"),
 }
-WARNING = re.compile(r"\] WARNING (.*) \(tinykraft\.(?:config|sasl)\)$", re.MULTILINE)
+WARNING = re.compile(r"\] WARNING (.*) \(tinykraft\.(?:config|sasl)\)$", re.MULTILINE)  # "[time] WARNING text (logger)"
 
 
 def check_nodes(count: int, settings: Mapping[str, object]) -> None:
-    """Raise ValueError unless the command can run so many nodes, with these settings."""
+    """Raise ValueError unless the command can run `count` nodes, with these settings."""
     if count > NODES_MAX:
         raise ValueError(f"a test cluster has at most {NODES_MAX} nodes, not {count}")
-    if own := OWN_SETTINGS.intersection(settings):
-        raise ValueError(f"the command chooses {min(own)} for each node; leave that setting out")
+    if reserved_names := OWN_SETTINGS.intersection(settings):
+        raise ValueError(f"the command chooses {min(reserved_names)} for each node; leave that setting out")
 
 
 def show_warnings(nodes: Iterable[BrokerProcess]) -> None:
@@ -95,8 +95,8 @@ class NodeCalls:
         for node_id in node_ids:
             self._node(node_id)  # Raises LookupError for an unknown id, before any node is touched.
         with ThreadPoolExecutor(len(node_ids)) as pool:
-            for done in [pool.submit(action, node_id) for node_id in node_ids]:
-                done.result()
+            for future in [pool.submit(action, node_id) for node_id in node_ids]:
+                future.result()
 
     def _start(self, node_id: int) -> None:
         with self._lock(node_id):
@@ -126,8 +126,7 @@ class NodeCalls:
 
     def _describe(self, node_id: int, node: BrokerProcess) -> dict[str, object]:
         pid = None
-        # Another call may kill the node at any moment.
-        with suppress(NotRunningError):
+        with suppress(NotRunningError):  # Another call may kill the node between `running` and `pid`.
             pid = node.pid if node.running else None
         state = "down" if pid is None else "paused" if node.paused else "running"
         roles = node.settings["process.roles"]
@@ -142,14 +141,14 @@ class NodeCalls:
             return self._describe(node_id, self._node(node_id))
 
     def _remove(self, node_id: int) -> None:
-        # Not under the node's lock: removing a stopped node with a partition's only replica waits for another call to start it.
+        # Leave the node's lock free: if it is down with a partition's only replica, another call must be able to start it.
         with self._membership:
             node = self._node(node_id)
             try:
                 self._cluster.remove_node(node_id)
             finally:
                 if node_id not in self._cluster.joined_nodes:
-                    # Another call may have started it again meanwhile.
+                    # Kill the removed node, in case another call has started it again meanwhile.
                     with self._lock(node_id):
                         node.kill()
 
@@ -171,6 +170,6 @@ class NodeCalls:
         if not self._is_partitionable:
             raise RuntimeError("the network of this cluster cannot be cut; start the command with --partitionable")
         for node_id in node_ids:
-            self._node(node_id)
+            self._node(node_id)  # Raises LookupError for an unknown id.
         if len(set(node_ids)) < len(node_ids):
             raise ValueError("a node cannot be cut off from itself; name each node once")

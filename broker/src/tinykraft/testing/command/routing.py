@@ -19,7 +19,7 @@ from tinykraft.config import ConfigError
 Routes = dict[str, Callable[..., Mapping[str, object] | None]]
 Settings = dict[str, str | bool | int | float]
 TIMEOUT_MAX_S = 3600
-# The HTTP status for each expected error of the test helpers. The first match applies.
+# The HTTP status for each expected error of `tinykraft.testing`. The first match applies.
 STATUSES: dict[type[Exception], HTTPStatus] = {
     TimeoutError: HTTPStatus.GATEWAY_TIMEOUT,
     ValueError: HTTPStatus.BAD_REQUEST,
@@ -32,7 +32,7 @@ STATUSES: dict[type[Exception], HTTPStatus] = {
     ImportError: HTTPStatus.INTERNAL_SERVER_ERROR,
     OSError: HTTPStatus.INTERNAL_SERVER_ERROR,
 }
-EXPECTED = tuple(STATUSES)
+EXPECTED = tuple(STATUSES)  # For `except` clauses.
 # Those errors' messages give advice for Python tests. `explain` replaces each such phrase with advice for the command line.
 FIXES = {
     "Cluster(dynamic_quorum=True)": "--dynamic-quorum",
@@ -57,20 +57,21 @@ def dispatch(routes: Routes, method: str, target: str, body: bytes) -> Mapping[s
     """Call the function of a route. `GET /` lists the routes with their fields."""
     path, _, query = target.partition("?")
     if (method, path) == ("GET", "/"):
-        return {
+        return {  # A parameter that is a {placeholder} in the route's path is not listed.
             route: [name for name in inspect.signature(routes[route]).parameters if f"{{{name}}}" not in route]
             for route in routes
         }
-    allowed = []
+    allowed_methods = []
     for route, function in routes.items():
         verb, template = route.split()
-        if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):  # {name} matches one path segment.
+        pattern = re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template)  # Each {name} becomes a named group for one path segment.
+        if match := re.fullmatch(pattern, path):
             if verb == method:
-                texts = [(name, unquote(text)) for name, text in found.groupdict().items()]
-                return function(**_arguments(function, texts + parse_qsl(query, keep_blank_values=True), body)) or {}
-            allowed.append(verb)
-    if allowed:
-        raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"{path} takes {' or '.join(allowed)}, not {method}")
+                path_fields = [(name, unquote(text)) for name, text in match.groupdict().items()]
+                return function(**_arguments(function, path_fields + parse_qsl(query, keep_blank_values=True), body)) or {}
+            allowed_methods.append(verb)
+    if allowed_methods:
+        raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"{path} takes {' or '.join(allowed_methods)}, not {method}")
     raise LookupError(f"there is no call {method} {path}; GET / lists the calls")
 
 
@@ -81,8 +82,8 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
         fields = json.loads(body.strip() or b"{}")
     except (ValueError, RecursionError) as error:
         raise ValueError(f"the body is not JSON ({error}); send an object, or nothing") from None
-    # Go encodes a nil map as null.
-    if not isinstance(fields := {} if fields is None else fields, dict):
+    fields = {} if fields is None else fields  # Go's clients encode a nil map as null, so null means no fields.
+    if not isinstance(fields, dict):
         raise ValueError('the body must be a JSON object, as in {"name": "orders"}')
     for name, text in texts:
         if name in fields:
@@ -106,6 +107,7 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
 
 
 def _matches_type(value: Any, kind: Any) -> bool:
+    """Return whether a JSON value fits the annotation `kind`. The last type argument of a list or dict types its values."""
     if isinstance(kind, UnionType):
         return any(_matches_type(value, alternative) for alternative in get_args(kind))
     if get_origin(kind) is Literal:
@@ -117,6 +119,7 @@ def _matches_type(value: Any, kind: Any) -> bool:
 
 
 def _name_of(kind: Any) -> str:
+    """Describe a type annotation in JSON's terms, such as "array<integer> or null"."""
     if isinstance(kind, UnionType):
         return " or ".join(map(_name_of, get_args(kind)))
     if get_origin(kind) is Literal:
@@ -137,6 +140,6 @@ def as_texts(settings: Settings | None) -> dict[str, str]:
 def explain(error: Exception) -> str:
     """Return the cause and the fix of an error, in the terms of the command."""
     text = meaning(error.code, error.message) if isinstance(error, KafkaError) else str(error)
-    for in_python, here in FIXES.items():
-        text = text.replace(in_python, here)
+    for python_advice, command_advice in FIXES.items():
+        text = text.replace(python_advice, command_advice)
     return text

@@ -1,8 +1,8 @@
 """Makes sure that no process and no file outlives `tinykraft test-cluster`, however it ends (docs/adr/0104).
 
-There are three processes. The command only watches standard input and signals. It forks a supervisor, which forks the worker that
-runs the cluster. When its socket to the command or to the worker closes, the supervisor kills the worker's process group and
-removes the cluster's temporary directory. That needs no cooperation from the worker, which may be in the middle of anything.
+There are three processes. The "command", which the user starts, only watches stdin and signals. It forks a supervisor, which
+forks the worker that runs the cluster. When its socket to the command or to the worker closes, the supervisor kills the worker's
+process group and removes the cluster's temporary directory. That needs no cooperation from the worker, which may be busy.
 """
 
 import os
@@ -41,29 +41,32 @@ def supervise(start: Start, *, watch_stdin: bool) -> int:
     while (descriptor := os.open(os.devnull, os.O_RDWR)) <= STDERR:
         os.set_inheritable(descriptor, True)
     os.close(descriptor)
-    # A background job that reads its terminal then gets an error, instead of being stopped.
+    # Ignore SIGTTIN, so that a shell's background job gets an error when it reads its terminal, instead of being stopped.
     signal.signal(signal.SIGTTIN, signal.SIG_IGN)
     # If stdin is already at EOF, the cluster still starts and then ends at once, so that the exit status tells whether it works.
     only_start = watch_stdin and bool(select.select([STDIN], [], [], 0)[0]) and _stdin_has_ended()
-    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-    pid, supervisor = _fork(lambda command: _run_supervisor(command, start, only_start))
+    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)  # Until the handlers below are set; the supervisor inherits the block.
+    pid, supervisor_socket = _fork(lambda command: _run_supervisor(command, start, only_start))
     reasons = []
 
     def end(reason: str) -> None:
         reasons.append(reason)
         with suppress(OSError):
-            supervisor.shutdown(socket.SHUT_WR)
+            supervisor_socket.shutdown(socket.SHUT_WR)  # The EOF tells the supervisor to clean up.
 
     for number in SIGNALS:
         signal.signal(number, lambda number, _: end(f"it got {signal.Signals(number).name}"))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
-    with supervisor:
-        while watch_stdin and not (only_start or reasons) and select.select([STDIN, supervisor.fileno()], [], [])[0] == [STDIN]:
+    with supervisor_socket:
+        while watch_stdin and not only_start and not reasons:
+            readable, _, _ = select.select([STDIN, supervisor_socket.fileno()], [], [])
+            if readable != [STDIN]:  # The supervisor has ended.
+                break
             if _stdin_has_ended():
                 end("its standard input was closed")
         if os.waitpid(pid, 0)[1]:  # The supervisor's exit status is not 0.
             return 1
-    # Only the first reason is printed, so this is the default.
+    # `reasons` is still empty if stdin was at EOF from the start. Otherwise the earlier reason is printed instead of this one.
     reasons.append("its standard input is empty; give it a pipe that stays open, or use --ignore-stdin")
     say(f"ended, because {reasons[0]}")
     return 0
@@ -74,7 +77,7 @@ def _stdin_has_ended() -> bool:
         return not os.read(STDIN, READ_BYTES)
     except BlockingIOError:
         return False
-    except OSError:  # A background job may not read its terminal, which is not EOF.
+    except OSError:  # A background job fails to read its terminal. That is not EOF, so pause and go on watching.
         time.sleep(POLL_S)
         return not os.isatty(STDIN)
 
@@ -118,7 +121,7 @@ def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> b
             status = _kill_group(pid)
     finally:
         _remove(directory)
-    if status < 0 and not is_stop_requested:
+    if status < 0 and not is_stop_requested:  # A negative status is the signal that killed the worker.
         say(f"the process that ran the cluster was killed by signal {-status}")
     return status == 0 or (status < 0 and is_stop_requested)
 
@@ -140,13 +143,13 @@ def _kill_group(leader: int) -> int:
             os.kill(target, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(leader, 0)[1])
     with suppress(ChildProcessError):
-        while True:
+        while True:  # Reap the adopted nodes, until no child is left.
             os.wait()
     return status
 
 
 def _remove(directory: Path) -> None:
-    # Where orphans cannot be waited for, a dying node may still create a file.
+    # Retry, because a dying node may still create a file on systems where `_adopt_orphans` does not work.
     for _ in range(REMOVAL_TRIES):
         shutil.rmtree(directory, ignore_errors=True)
         if not directory.exists():

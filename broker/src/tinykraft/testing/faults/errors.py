@@ -28,7 +28,7 @@ MIRRORED = {
     "replica_election_results": ("topic_partitions",),
     "partition_result": ("partitions",),
 }
-# The identifying fields, copied from the request. A requested plain value, such as a topic name, goes into the first one.
+# The identifying fields, copied from the request. A bare item, such as a topic name, fills a struct's first such field.
 NAMES = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index", "partition_id", "group_id", "key"),
     *("transactional_id", "resource_type", "resource_name", "feature", "user", "member_id"),
@@ -46,16 +46,17 @@ UNKNOWN = {"base_offset": -1, "high_watermark": -1, "committed_offset": -1, "low
 
 def error_response(request: Request, version: int, code: ErrorCode) -> Response:
     """Return the response, in this API version, that fails the request and every item in it with `code`."""
-    module, name = importlib.import_module(type(request).__module__), type(request).__name__.removesuffix("Request") + "Response"
-    response: Any = _mirror(getattr(module, name), request, version, code)
-    if name in OF_THE_WHOLE and code not in OF_THE_WHOLE[name]:
+    module = importlib.import_module(type(request).__module__)
+    class_name = type(request).__name__.removesuffix("Request") + "Response"
+    response: Any = _mirror(getattr(module, class_name), request, version, code)
+    if class_name in OF_THE_WHOLE and code not in OF_THE_WHOLE[class_name]:
         response.error_code = ErrorCode.NONE
     assert isinstance(response, Response)
     return response
 
 
 def has_error(part: Struct) -> bool:
-    """Return whether a response has an error code at any depth. One with only per-item codes has none for an empty request."""
+    """Return whether a response has an error code at any depth. An empty request may leave no place for one."""
     elements = (element for field in part.FIELDS if _has_structs(field) for element in getattr(part, field.name) or ())
     return any(getattr(part, name, 0) for name in CODES) or any(map(has_error, elements))
 
@@ -63,7 +64,7 @@ def has_error(part: Struct) -> bool:
 def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) -> Struct:
     """Build the response struct `cls` for `requested`, which is the request or one element of it, recursing into arrays."""
     values: dict[str, Any] = {}
-    is_named = False
+    is_value_copied = False
     for field in cls.FIELDS:
         if not field.versions.first <= version <= field.versions.last:
             continue
@@ -78,16 +79,17 @@ def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) ->
         elif field.name in NAMES and isinstance(requested, Struct):
             fallback = getattr(requested, RENAMED.get(field.name, ""), field.default)
             values[field.name] = getattr(requested, field.name, None) or fallback
-        elif field.name in NAMES and not is_named:
-            values[field.name], is_named = requested, True
+        elif field.name in NAMES and not is_value_copied:
+            values[field.name], is_value_copied = requested, True
     return cls(**values)
 
 
 def _items_for(field: Field, requested: Any) -> Iterator[Any]:
-    # The configs in a request are input, which the response does not mirror.
-    for name in (field.name, *MIRRORED.get(field.name, ())) if field.name != "configs" else ():
-        yield from getattr(requested, name, None) or ()
-    # AlterReplicaLogDirs groups its topics by directory, and its response does not.
+    """Yield the items of `requested` that each get an entry in the response's array `field`."""
+    if field.name != "configs":  # The configs in a request are input, which the response does not mirror.
+        for name in (field.name, *MIRRORED.get(field.name, ())):
+            yield from getattr(requested, name, None) or ()
+    # AlterReplicaLogDirs groups its topics by directory, but its response has one list, so they are flattened.
     for directory in getattr(requested, "dirs", ()):
         yield from directory.topics
 

@@ -76,13 +76,14 @@ class _Call:
         self._is_unanswered = api.key == ApiKey.PRODUCE and self._request.acks == 0
 
     def run(self) -> Any:
+        """Record the request and apply the first matching rule. Faults that act on the response replace `context.respond`."""
         if not self._is_of_client():
             return self._handle()
         if self._api.key == ApiKey.FETCH and self._needs_whole_fetches():
             if self._request.session_epoch > 0:  # An incremental fetch: the error makes the client send a full one.
                 return error_response(type(self._request)(), self._context.api_version, ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
             self._request.session_epoch = NO_FETCH_SESSION
-        rule = self._table.arrived(self._describe_request(), self._applies)
+        rule = self._table.arrived(self._describe_request(), self._applies)  # Also counts the rule's hit.
         if rule is None:
             return self._handle()
         if rule.action == DISCONNECT_BEFORE or (rule.action == FAIL and self._is_unanswered):
@@ -90,25 +91,25 @@ class _Call:
         if rule.action == FAIL:
             return self._fail(rule)
         if rule.action == DISCONNECT_AFTER and self._is_unanswered:
-            self._broker.clock.call_soon(self._close)
+            self._broker.clock.call_soon(self._close)  # No response will trigger the close, so it is scheduled.
         elif rule.action == DISCONNECT_AFTER:
             self._context.respond = lambda response: self._close()
         elif rule.action == DELAY:
             self._context.respond = lambda response: self._delay(
                 response, rule, self._broker.clock.monotonic_ms() + rule.argument
             )
-        elif self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:  # Only REBALANCE is left: here for KIP-848, below for classic.
+        elif self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:  # REBALANCE, with the group protocol of KIP-848.
             return self._handle_with_empty_target()
-        else:
+        else:  # REBALANCE, with the classic group protocol.
             self._rebalance()
         return self._handle()
 
     def _is_of_client(self) -> bool:
         """Return False for the requests of brokers and of `tinykraft.testing` itself, which get no faults."""
-        client_id, name = self._context.client_id, self._context.listener_name
+        client_id, listener = self._context.client_id, self._context.listener_name
         brokers = self._broker.metadata.image.brokers
-        is_broker = any(f"{client_id}-".startswith(f"broker-{node_id}-") for node_id in brokers)
-        return not (is_broker or client_id == CLIENT_ID or name in self._broker.config.controller_listener_names)
+        is_broker = any(f"{client_id}-".startswith(f"broker-{node_id}-") for node_id in brokers)  # broker-1 or broker-1-...
+        return not (is_broker or client_id == CLIENT_ID or listener in self._broker.config.controller_listener_names)
 
     def _needs_whole_fetches(self) -> bool:
         """Return whether a Fetch fault is pending. Fetch sessions are then refused, as incremental fetches omit their topics."""
@@ -120,12 +121,12 @@ class _Call:
 
     def _describe_request(self) -> SeenRequest:
         request, context, broker = self._request, self._context, self._broker
-        # The request counts as a group too, because it may have a `group_id` and arrays of topics itself.
+        # `groups` gets group ids, and structs that may have a `group_id` and arrays of topics. The request is such a struct too.
         groups = [*(getattr(request, "groups", None) or ()), *getattr(request, "groups_names", ()), request]
         groups += getattr(request, "group_ids", ())
         if self._api.key == ApiKey.FIND_COORDINATOR and request.key_type == 0:  # 0: the keys are group ids.
             groups += [request.key, *request.coordinator_keys]
-        topics = [topic for part in groups for array in TOPIC_ARRAYS for topic in getattr(part, array, None) or ()]
+        topics = [topic for group in groups for array in TOPIC_ARRAYS for topic in getattr(group, array, None) or ()]
         return SeenRequest(
             api=self._api.title,
             version=context.api_version,
@@ -139,8 +140,8 @@ class _Call:
 
     def _name_of(self, topic: Any) -> str | None:
         name = topic if isinstance(topic, str) else getattr(topic, "name", None) or getattr(topic, "topic", None)
-        if not name and (known := self._broker.metadata.image.topic_by_id(getattr(topic, "topic_id", None))) is not None:  # type: ignore[arg-type]
-            return known.name
+        if not name and (topic_metadata := self._broker.metadata.image.topic_by_id(getattr(topic, "topic_id", None))) is not None:  # type: ignore[arg-type]
+            return topic_metadata.name
         return name
 
     def _applies(self, rule: Rule) -> bool:
@@ -153,16 +154,17 @@ class _Call:
 
     def _fail(self, rule: Rule) -> Any:
         """Fail the request. If the rule names one topic, serve the other topics, and merge both results into one response."""
-        refused, served = copy.copy(self._request), False
+        failing_part = copy.copy(self._request)  # It gets the topics that fail, and the request keeps the others.
+        has_other_topics = False
         for array in TOPIC_ARRAYS if self._api.key in BY_TOPIC else ():
             if topics := getattr(self._request, array, None):
-                others = [topic for topic in topics if rule.topic not in (None, self._name_of(topic))]
-                setattr(refused, array, [topic for topic in topics if rule.topic in (None, self._name_of(topic))])
-                setattr(self._request, array, others)
-                served |= bool(others)
-        refusal = error_response(refused, self._context.api_version, ErrorCode(rule.argument))
-        # A response to Metadata must still name the brokers.
-        if getattr(refusal, "error_code", 0) or not (served or self._api.key == ApiKey.METADATA):
+                other_topics = [topic for topic in topics if rule.topic not in (None, self._name_of(topic))]
+                setattr(failing_part, array, [topic for topic in topics if rule.topic in (None, self._name_of(topic))])
+                setattr(self._request, array, other_topics)
+                has_other_topics |= bool(other_topics)
+        refusal = error_response(failing_part, self._context.api_version, ErrorCode(rule.argument))
+        needs_handler = has_other_topics or self._api.key == ApiKey.METADATA  # A Metadata response must still list the brokers.
+        if getattr(refusal, "error_code", 0) or not needs_handler:  # A top-level error fails the whole request.
             return refusal
         array = next(name for name in RESPONSE_TOPIC_ARRAYS if hasattr(refusal, name))
 
@@ -174,10 +176,11 @@ class _Call:
         return self._handle()
 
     def _delay(self, response: Response, rule: Rule, until_ms: int) -> None:
+        """Send the response at `until_ms`, or earlier if polling finds that the test has cleared the rule."""
         now_ms = self._broker.clock.monotonic_ms()
         with self._table.rules() as rules:
-            lasts = any(stored.id == rule.id and not stored.is_cleared for stored in rules)
-        if lasts and now_ms < until_ms:
+            is_active = any(stored.id == rule.id and not stored.is_cleared for stored in rules)
+        if is_active and now_ms < until_ms:
             self._broker.clock.call_at(min(until_ms, now_ms + POLL_MS), lambda: self._delay(response, rule, until_ms))
         else:
             self._respond(response)
@@ -185,11 +188,11 @@ class _Call:
     def _rebalance(self) -> None:
         try:
             coordinator = self._broker.groups.runtime.find(self._request.group_id)
-        except KafkaError:
+        except KafkaError:  # This broker cannot coordinate the group now, which the handler will report.
             return
         group_id = self._request.group_id
         if (group := coordinator.shard.group(group_id)) is not None and group.members:
-            coordinator.membership.rebalance.prepare_or_complete(group, REASON)
+            coordinator.membership.rebalance.prepare_or_complete(group, REASON)  # `membership` runs the classic groups.
         elif coordinator.for_classic_request(group_id) is not coordinator.membership:
             # The group uses KIP-848 but has classic members, which a new group epoch makes join again.
             with contextlib.suppress(KafkaError):
@@ -203,14 +206,14 @@ class _Call:
             member = group.member(request.member_id)
         except KafkaError:
             return False
-        is_plain = request.member_epoch == member.epoch and request.topic_partitions is None
-        return is_plain and member.is_reconciled_to(group.epoch) and bool(member.assigned)
+        reports_no_change = request.member_epoch == member.epoch and request.topic_partitions is None
+        return reports_no_change and member.is_reconciled_to(group.epoch) and bool(member.assigned)
 
     def _handle_with_empty_target(self) -> Any:
         """Force a KIP-848 rebalance: give the member an empty target assignment, so that it revokes its partitions."""
         consumers = self._broker.groups.runtime.find(self._request.group_id).consumers
         group = consumers.find(self._request.group_id)
-        # The target gets epoch + 1 and the group epoch + 2. So the target is stale, and the partitions are assigned again later.
+        # The group's epoch is set above the target's, so the coordinator sees a stale target and later computes a new one.
         target = [group.target_record(self._request.member_id, {}), group.target_epoch_record(group.epoch + 1, 0)]
         consumers.shard.journal.write([group.epoch_record(group.epoch + 2, group.metadata_hash), *target])
         # Suppress the assignor during this heartbeat, or the member would never see the empty target.

@@ -1,8 +1,7 @@
 """Keeps the injected faults (`Rule`) and the recorded requests in files that a test shares with its brokers.
 
 All brokers of a cluster use the same files under a lock, so "the next two requests" means two in the whole cluster, even if a
-broker is killed meanwhile. A broker reads them only while the switch is on: a memory-mapped byte, in a file that is also the
-lock.
+broker is killed meanwhile. A broker reads them only while the switch is on: a memory-mapped byte in the lock file.
 """
 
 import fcntl
