@@ -149,7 +149,7 @@ class Cluster(Access):
                 (ports[node_id],) = free_ports(1)
         return node_id
 
-    def _make_process(self, node_id: int, own_settings: Mapping[str, str]) -> None:
+    def _make_process(self, node_id: int, own: Mapping[str, str]) -> None:
         self._settings[node_id] = {
             "node.id": str(node_id),
             "controller.listener.names": "CONTROLLER",
@@ -159,7 +159,7 @@ class Cluster(Access):
             **self._role_settings(node_id),
             **self._quorum_settings(node_id),
             **self._overrides,
-            **own_settings,
+            **own,  # the settings of this node alone
         }
         self.brokers[node_id] = BrokerProcess(
             self._settings[node_id],
