@@ -17,9 +17,8 @@ from board_cli.errors import CliError
 from board_cli.securing import choice
 from board_cli.services import SERVICES
 
-KEYS = Path("/keys/private")
-# The user id in the images of the services and the brokers.
-USER_ID = 1000
+KEYS = Path("/keys/private")  # The volume of the token keys, in which `choice` stores whether the board is secured.
+USER_ID = 1000  # The user id in the images of the services and the brokers.
 # The listener names of docker-compose.yml. The first keeps its name on a secured board, because the image apache/kafka expects
 # other files for a listener whose name ends in SSL.
 LISTENERS = ("PLAINTEXT", "EXTERNAL", "CONTROLLER")
@@ -29,9 +28,10 @@ HOSTS = (*(f"broker-{node}" for node in range(1, BROKERS + 1)), HOST, "localhost
 def start(places: Secrets, keys: Path, brokers: Path) -> None:
     """Decide whether the board is secured, and write its secrets, or empty files if it is not.
 
-    `brokers` contains the brokers' data directories. Raises CliError if BOARD_SECURE is invalid, and OSError if a write fails.
+    `places` has the secrets' paths, `brokers` the brokers' data. Raises CliError for a bad BOARD_SECURE, OSError on a write.
     """
-    is_public, is_new = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip()), not any(brokers.glob("*/meta.properties"))
+    is_public = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip())
+    is_new = not any(brokers.glob("*/meta.properties"))  # No broker has formatted its data directory yet.
     is_secure = choice.decide(keys, choice.wished(), is_new_and_public=is_new and is_public)
     choice.store(keys, is_secure)
     if is_secure:
@@ -56,7 +56,7 @@ def renew(places: Secrets, keys: Path) -> None:
 def _secure(places: Secrets) -> None:
     from board_cli.securing import files  # noqa: PLC0415 - a plain board makes no certificates
 
-    files.write(places, HOSTS, {})
+    files.write(places, HOSTS, tuning={})
     variables = {f"KAFKA_{name.upper().replace('.', '_')}": value for name, value in places.broker_settings(LISTENERS).items()}
     lines = [f"export {name}={shlex.quote(value)}\n" for name, value in variables.items()]
     files.put(_environment_file(places), "".join(lines) + f'export KAFKA_OPTS="${{KAFKA_OPTS:-}} {places.jaas_option}"\n')
@@ -81,7 +81,7 @@ def grant(bootstrap_servers: str, client_file: str) -> None:
     from board_cli.securing import acls  # noqa: PLC0415 - it imports Kafka's protocol
 
     kafka_clients.use_file(bootstrap_servers, client_file)
-    acls.grant(bootstrap_servers, lambda: None)
+    acls.grant(bootstrap_servers, check=lambda: None)  # `check` could cancel the wait by raising; this one does not.
 
 
 def main(step: str) -> None:

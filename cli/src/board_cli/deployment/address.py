@@ -14,8 +14,7 @@ from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_PUBLIC_URL"
 TIMEOUT_SECONDS = 10.0
-# It is stored with the keys, so that a backup includes it.
-FILE = Path("keys", "public-url.json")
+FILE = Path("keys", "public-url.json")  # Stored with the keys, so that a backup includes it.
 
 
 def public_url() -> str:
@@ -24,10 +23,10 @@ def public_url() -> str:
         return ""
     # A subprocess, because this package may not import the services' library.
     command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
-    done = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise CliError(done.stderr.strip())
-    return done.stdout.strip()
+    result = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise CliError(result.stderr.strip())
+    return result.stdout.strip()
 
 
 def chosen(data: Path, port_base: int) -> str:
@@ -43,7 +42,7 @@ def stored(data: Path, port_base: int) -> str:
     except (FileNotFoundError, NotADirectoryError):
         return ""
     except (OSError, ValueError, KeyError, TypeError) as error:
-        # Do not start as a local board: that opens the Kafka console to everybody, and makes the next person to sign up staff.
+        # Do not start as a local board: that opens the Kafka admin pages to all, and makes the next person to sign up staff.
         raise CliError(
             f"the board's public address cannot be read from {data / FILE} ({error}); set {VARIABLE} for this start, "
             "to nothing if the board is not public"
@@ -72,7 +71,6 @@ def warning_if_forgotten(data: Path, url: str) -> str:
 
 
 def announcement(url: str) -> list[str]:
-    """Return the lines that a public board prints at its start."""
     lines = [f"public at {url}, through your proxy"]
     lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
     if url.startswith("http://"):

@@ -21,10 +21,10 @@ HOME = "KAFKA_HOME"
 START_SCRIPT = "kafka-server-start.sh"
 HEAP = "512m"
 JARS = "libs/kafka_2.13-*.jar"
-VERSION = re.compile(r"-(\d+)\.(\d+)[^-]*\.jar$")  # The major and minor version in a name such as kafka_2.13-4.3.1.jar.
-OLDEST, OLDEST_JAVA = (4, 3), 17
-JAVA_VERSION = re.compile(r'version "(\d+)')
-JAVA_SECONDS = 30
+VERSION = re.compile(r"-(?P<major>\d+)\.(?P<minor>\d+)[^-]*\.jar$")  # Finds 4 and 3 in a name such as kafka_2.13-4.3.1.jar.
+OLDEST, OLDEST_JAVA = (4, 3), 17  # The oldest supported versions of Apache Kafka and of Java.
+JAVA_VERSION = re.compile(r'version "(?P<major>\d+)')
+JAVA_SECONDS = 30  # The timeout for `java -version`.
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class ApacheKafka:
     brokers: tuple[int, ...] = ()
 
     def command(self, settings: Mapping[str, str], log_directory: Path, java_options: Sequence[str] = ()) -> tuple[str, ...]:
-        """Return the command that Kafka's own start script would run. Settings are passed as --override of /dev/null."""
+        """Return the command that Kafka's start script would run. The properties file is /dev/null; settings are --override."""
         logging = Path(self.home) / "config" / "log4j2.yaml"
         options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}", *java_options]
         if logging.exists():
@@ -46,7 +46,7 @@ class ApacheKafka:
         return (self.java, f"-Xmx{HEAP}", "-XX:+UseG1GC", *options, "-cp", classes, "kafka.Kafka", os.devnull, *overrides)
 
     def save(self, data: Path) -> None:
-        """Write the file atomically: the supervisor may read it at any time."""
+        """Write the file atomically: the supervisor (the process of `./board up`) may read it at any time."""
         write_atomically(data / FILE, json.dumps(asdict(self)) + "\n")
 
     def check(self, data: Path) -> None:
@@ -62,8 +62,8 @@ class ApacheKafka:
 def chosen(data: Path) -> ApacheKafka | None:
     """Return the recorded installation, or None if no broker ever ran Apache Kafka. Raises CliError if the file is damaged."""
     try:
-        found = json.loads((data / FILE).read_text("utf-8"))
-        return ApacheKafka(found["java"], found["home"], tuple(found["brokers"]))
+        fields = json.loads((data / FILE).read_text("utf-8"))
+        return ApacheKafka(fields["java"], fields["home"], tuple(fields["brokers"]))
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError) as error:
@@ -72,15 +72,15 @@ def chosen(data: Path) -> ApacheKafka | None:
 
 def installed() -> ApacheKafka:
     """Return the installation in KAFKA_HOME or PATH. Raises CliError if Apache Kafka or Java is missing or too old."""
-    found = [shutil.which("java", path=f"{os.environ.get('JAVA_HOME')}/bin"), shutil.which("java")]
-    java = next((path for path in found if path is not None and _java_version(path) >= OLDEST_JAVA), None)
+    candidates = [shutil.which("java", path=f"{os.environ.get('JAVA_HOME')}/bin"), shutil.which("java")]
+    java = next((path for path in candidates if path is not None and _java_version(path) >= OLDEST_JAVA), None)
     if java is None:
         raise CliError(
             f"Apache Kafka needs Java {OLDEST_JAVA} or newer, and there is none in "
             "JAVA_HOME or PATH (Debian: default-jre-headless)"
         )
     script = shutil.which(START_SCRIPT)
-    home = os.environ.get(HOME) or (str(Path(script).resolve().parents[1]) if script else "")
+    home = os.environ.get(HOME) or (str(Path(script).resolve().parents[1]) if script else "")  # The script is in HOME/bin.
     if not home:
         raise CliError(
             f"unpack Apache Kafka 4.3 or newer (https://kafka.apache.org/downloads), and name its directory in {HOME}, "
@@ -94,13 +94,13 @@ def installed() -> ApacheKafka:
 def _java_version(java: str) -> int:
     """Return the major version of Java, or 0 if it is unknown."""
     try:
-        done = subprocess.run([java, "-version"], capture_output=True, text=True, timeout=JAVA_SECONDS, check=False)
+        result = subprocess.run([java, "-version"], capture_output=True, text=True, timeout=JAVA_SECONDS, check=False)
     except (OSError, subprocess.TimeoutExpired):
         return 0
-    found = JAVA_VERSION.search(done.stderr)
-    return int(found[1]) if found else 0
+    match = JAVA_VERSION.search(result.stderr)
+    return int(match["major"]) if match else 0
 
 
 def _is_new_enough(jar: str) -> bool:
-    found = VERSION.search(jar)
-    return found is not None and (int(found[1]), int(found[2])) >= OLDEST
+    match = VERSION.search(jar)
+    return match is not None and (int(match["major"]), int(match["minor"])) >= OLDEST

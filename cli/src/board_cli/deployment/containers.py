@@ -10,12 +10,9 @@ from board_cli.deployment.secret_paths import ADMIN
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 
-# The variable that docker-compose.yml sets in the container that runs the commands.
-MARK = "BOARD_IN_COMPOSE"
-# The variable that the Helm chart sets there, to the name of the release.
-KUBERNETES_MARK = "BOARD_IN_KUBERNETES"
-# The database passwords, in a subdirectory for each service with a database.
-PASSWORDS = "/passwords"
+MARK = "BOARD_IN_COMPOSE"  # The variable that docker-compose.yml sets in the container that runs the commands.
+KUBERNETES_MARK = "BOARD_IN_KUBERNETES"  # The variable that the Helm chart sets there, to the name of the release.
+PASSWORDS = "/passwords"  # The database passwords, in a subdirectory for each service with a database.
 # The secrets of the container's service or of the operator. In the container `secrets` it has a subdirectory for each of them.
 SECRETS = "/secrets"
 BROKERS_DIRECTORY = "/brokers"  # The brokers' data directories are mounted here, read-only.
@@ -40,7 +37,7 @@ class ComposeLayout(Layout):
         from board_cli.deployment import address  # noqa: PLC0415 - it needs requests, and --help runs before anything is installed
 
         # Ask the running web service for its public URL, because this container may have been started without that variable.
-        links = address.variables_of(self.url(service)) if service.keys else {}
+        links = address.variables_of(self.url(service)) if service.keys else {}  # Only the web service has `keys`.
         env = {**os.environ, **database_env(service), **links}
         if url := os.environ.get(f"{service.variable}_DATABASE_URL"):
             env["DATABASE_URL"] = url
@@ -70,8 +67,8 @@ def piped_command(arguments: str) -> str:
 def database_env(service: Service) -> dict[str, str]:
     """Return the variables with which a service reaches its database. libpq finds the password in PGPASSFILE."""
     name = service.name
-    found = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
-    return found if service.database else {}
+    variables = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
+    return variables if service.database else {}
 
 
 def require_offered(command: str) -> None:

@@ -4,8 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-# Stored with the keys, so that every copy and backup of the board includes it.
-FILE = Path("keys", "origin.json")
+FILE = Path("keys", "origin.json")  # Stored with the keys, so that every copy and backup of the board includes it.
 
 
 def note(data: Path, port_base: int) -> None:
@@ -37,8 +36,8 @@ def is_elsewhere(stored: dict[str, Any], data: Path, port_base: int) -> bool:
 def copied_from(data: Path, port_base: int) -> str | None:
     """Return the original's directory if both the path and the ports differ from the recorded ones, and otherwise None."""
     try:
-        first = json.loads((data / FILE).read_text())
-        is_copy = is_elsewhere(first, data, port_base)
+        origin = json.loads((data / FILE).read_text())
+        is_copy = is_elsewhere(origin, data, port_base)
     except (OSError, ValueError, KeyError, TypeError):
         return None
-    return str(first["directory"]) if is_copy else None
+    return str(origin["directory"]) if is_copy else None

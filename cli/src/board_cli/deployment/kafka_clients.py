@@ -16,9 +16,8 @@ from board_cli.errors import CliError
 
 # The group id of consumers that join no group, as in the services. librdkafka requires one, and needs DESCRIBE on it.
 READER_GROUP = "board-reader"
-# Maps host:port to the path of the properties file, which is read when a client needs it.
-_paths: dict[str, str] = {}
-_files: dict[str, ClientFile] = {}
+_paths: dict[str, str] = {}  # Maps host:port to the path of the properties file, which is read when a client needs it.
+_files: dict[str, ClientFile] = {}  # The files that have been read, by path.
 
 
 def use(layout: Layout) -> None:

@@ -1,7 +1,8 @@
 """Describes a board on one machine: its directories, its ports, and each process that the supervisor (`./board up`) starts.
 
 All ports are offsets from one port base, so that several boards can run side by side. A "drill" is a failure experiment, and
-`service.keys` is true for the one service, web, that has the signing keys and serves the pages.
+`service.keys` is true for the one service, web, that has the signing keys and serves the pages, among them the Kafka admin pages
+("the console"). tinykraft is this project's broker. `inherited()` is the allowed part of the shell's environment.
 """
 
 import os
@@ -21,19 +22,18 @@ from board_cli.services import SERVICES, Service
 HOST = "127.0.0.1"
 KAFKA_CONFIG = "BOARD_KAFKA_CONFIG"
 PORT_BASE = 8000
-# The first broker's default port is Kafka's 9092, this far from the default base; the others follow, then their controllers.
+# With the default base, the three initial brokers listen on Kafka's usual 9092 to 9094, and their controllers on 9095 to 9097.
 BROKER_PORT_OFFSET = 1092
-# From 9404 on, as is usual for Kafka: 9100 belongs to Prometheus's own exporter.
-METRICS_PORT_OFFSET = 1404
+METRICS_PORT_OFFSET = 1404  # By default the brokers' metrics are on 9404 and up, as is usual for Kafka; 9100 is node_exporter's.
 # An added broker listens at this offset plus twice its id, and its controller on the next port: 9118 and 9119 for broker 4.
 ADDED_PORT_OFFSET = 1110
-BROKERS = 3
+BROKERS = 3  # The default number of brokers, and the replication factor from that number on.
 MIN_ISR = 2
 VALKEY_PORT_OFFSET = 6
 # The memory limit of Valkey, which holds the read models: enough for about 780,000 posts as short as the sample ones.
 VALKEY_MAXMEMORY = "1gb"
 HEALTH_PORT_OFFSET = 10
-# The supervisor's HTTP API. It uses the number that Valkey's health port would have, which is free.
+# The port of the supervisor's HTTP API. Valkey has no health port, so that offset is free.
 CONTROL_PORT_OFFSET = HEALTH_PORT_OFFSET + VALKEY_PORT_OFFSET
 JOBS_PORT_OFFSET = 20
 # The distance from a process's port to its metrics port. Boards whose port bases are multiples of 100 do not collide.
@@ -41,8 +41,7 @@ SERVICE_METRICS_OFFSET = 350
 PORT_BASE_MIN = 1024
 PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
-# The followers' fetch wait. With `--short-waits`, brokers shorten it while there is activity (ADR 0060).
-FETCH_WAIT_MS = 8000
+FETCH_WAIT_MS = 8000  # The followers' fetch wait. With `--short-waits`, brokers shorten it while there is activity (ADR 0060).
 # The consumers' fetch wait. They need twice this time plus five seconds to notice that a broker hangs (ADR 0118).
 CONSUMER_FETCH_WAIT_MS = 4000
 # The interval between the no-op records of an idle controller, each of which costs every broker an fsync.
@@ -55,7 +54,7 @@ CONSUMER_GROUP_SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": "2000",
     "group.consumer.assignment.interval.ms": "0",
 }
-# Enough for a few queues. Kafka's 50 would cost memory, and time at each start.
+# The partitions of the state topic of share groups, which are Celery's queues. Kafka's 50 would cost memory and startup time.
 SHARE_STATE_PARTITIONS = 3
 # The path is relative to the data directory, in which brokers run, because KAFKA_OPTS cannot hold paths with spaces.
 JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
@@ -73,9 +72,9 @@ class ProcessSpec:
     kind: str = ""  # What `status` shows next to its name.
     metrics_url: str | None = None  # Only brokers have this.
     descriptors: tuple[int, ...] = ()  # File descriptors that the process inherits.
-    # Whether it may be forked from a fork server, which has preloaded the libraries. The command must then be a Python script.
+    # Whether it may be forked from a process that has preloaded the libraries (fork server). The command must be a Python script.
     forked: bool = False
-    # Arguments of a fork server that preloads what this process has in common with others, beyond the libraries.
+    # Processes with equal `shares` get a fork server of their own, with these arguments: Django settings or modules to preload.
     shares: tuple[str, ...] = ()
     is_kafka_client: bool = False  # Whether it connects to the bootstrap servers of its environment.
 
@@ -86,13 +85,11 @@ class Layout:
     port_base: int = PORT_BASE
     # The host:port of an external cluster (BOARD_BOOTSTRAP_SERVERS). If it is empty, the board starts its own brokers.
     external_broker: str = ""
-    # How many brokers of its own the board begins with: 1 or 3. `broker_ids` are those that it has now.
-    brokers: int = BROKERS
+    brokers: int = BROKERS  # How many brokers of its own the board begins with: 1 or 3. `broker_ids` are those that it has now.
     valkey_maxmemory: str = VALKEY_MAXMEMORY
     public_url: str = ""  # BOARD_PUBLIC_URL, which is empty for a local board.
-    # The absolute path of the operator's client properties (BOARD_KAFKA_CONFIG); empty without any.
-    kafka_config: str = ""
-    # Whether Valkey and the board's own brokers require passwords (`board_cli.securing`). None: off, as nobody has chosen.
+    kafka_config: str = ""  # The absolute path of the operator's client properties (BOARD_KAFKA_CONFIG); empty without any.
+    # Whether Valkey and the board's own brokers require passwords (`board_cli.securing`). None: no choice was made, so off.
     secure: bool | None = None
 
     @property
@@ -119,12 +116,13 @@ class Layout:
         return self.membership.brokers
 
     def broker_port(self, broker_id: int) -> int:
-        if broker_id > self.brokers:
+        if broker_id > self.brokers:  # The broker was added after the board's first start.
             return self.port_base + ADDED_PORT_OFFSET + 2 * broker_id
         return self.port_base + BROKER_PORT_OFFSET + broker_id - 1
 
     def controller_port(self, broker_id: int) -> int:
-        return self.broker_port(broker_id) + (1 if broker_id > self.brokers else self.brokers)
+        is_added = broker_id > self.brokers
+        return self.broker_port(broker_id) + (1 if is_added else self.brokers)
 
     def metrics_port(self, broker_id: int) -> int:
         return self.port_base + METRICS_PORT_OFFSET + broker_id - 1
@@ -143,7 +141,6 @@ class Layout:
 
     @property
     def control_port(self) -> int:
-        """The port of the supervisor's HTTP API (`board_cli.supervisor.control`)."""
         return self.port_base + CONTROL_PORT_OFFSET
 
     @property
@@ -188,7 +185,7 @@ class Layout:
 
     @property
     def republish_marker(self) -> Path:
-        """Exists from a restore until the databases have been republished."""
+        """Exists from a restore until the databases' content has been sent to Kafka again (republished)."""
         return self.data / "republish-pending"
 
     @property
@@ -213,7 +210,7 @@ class Layout:
 
     @property
     def private_key_files(self) -> dict[str, Path]:
-        """The keys that sign tokens and cookies, by the variable that gives the path to the only service that may read it."""
+        """The files of the keys that sign tokens and cookies, by the name of their environment variable. Only web gets them."""
         directory = self.public_key_file.parent
         return {"TOKEN_PRIVATE_KEY_FILE": directory / "private.pem", "DJANGO_SECRET_KEY_FILE": directory / "secret"}
 
@@ -280,7 +277,7 @@ class Layout:
         if self.secure:
             settings["VALKEY_PASSWORD_FILE"] = str(self.secrets.of(service.name) / VALKEY_PASSWORD_FILE)
         settings |= {f"{other.variable}_URL": self.url(other) for other in SERVICES.values()}
-        if not self.external_broker and not (self.data / apache_kafka.FILE).exists():
+        if not self.external_broker and not (self.data / apache_kafka.FILE).exists():  # Only tinykraft can shorten long waits.
             settings["KAFKA_FETCH_WAIT_MS"] = str(CONSUMER_FETCH_WAIT_MS)
         if service.database:
             settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.database_file(service)))}"
@@ -303,8 +300,9 @@ class Layout:
     def manage_process(self, service: Service, name: str, *arguments: str, stage: int = 0, port: int = 0) -> ProcessSpec:
         """Describe a process that runs the service's manage.py. With a port, it is ready when /readyz responds there."""
         directory, env = self.service_directory(service), self.service_env(service)
-        url, shares = f"http://{HOST}:{port}/readyz" if port else None, ("--settings", f"{service.package}.settings")
-        # The web processes of the services leave Kafka to their workers, except the one with the console.
+        url = f"http://{HOST}:{port}/readyz" if port else None
+        shares = ("--settings", f"{service.package}.settings")
+        # A service's HTTP server has the service's name. It needs no Kafka client, unless it serves the console.
         is_client = name != service.name or service.keys
         if port and env.get("BOARD_METRICS") != "off":
             env["BOARD_METRICS"] = f"{HOST}:{port + SERVICE_METRICS_OFFSET}"
@@ -324,7 +322,8 @@ class Layout:
         """Describe a drill that a web page has requested. It gets the environment of the shell of `./board up`."""
         command = (sys.executable, "-P", "-m", "board_cli", "drill", name, "--replicas", str(replicas), "--language", "en")
         options = ("--data", str(self.data), "--lock", str(lock_descriptor))
-        return ProcessSpec("drill", (*command, *options), self.data, dict(os.environ), 0, 0, descriptors=(lock_descriptor,))
+        env = dict(os.environ)
+        return ProcessSpec("drill", (*command, *options), self.data, env, stage=0, port=0, descriptors=(lock_descriptor,))
 
     def _broker_settings(self, broker_id: int) -> dict[str, str]:
         """Return the settings that apply to both tinykraft and Apache Kafka."""
@@ -359,7 +358,7 @@ class Layout:
 
     def _quorum_settings(self, membership: Membership, broker_id: int) -> dict[str, str]:
         addresses = {node: f"{HOST}:{self.controller_port(node)}" for node in membership.controllers}
-        # A static quorum needs the list of voters, and so does a dynamic one whose ports changed (`startup.quorum_addresses`).
+        # `quorum_port_base` is None for a static quorum, which lists its voters. So does a dynamic one whose ports have changed.
         if membership.quorum_port_base != self.port_base:
             return {"controller.quorum.voters": ",".join(f"{node}@{address}" for node, address in addresses.items())}
         settings = {"controller.quorum.bootstrap.servers": ",".join(addresses.values())}
@@ -369,10 +368,11 @@ class Layout:
         return settings
 
     def _broker(self, broker_id: int) -> ProcessSpec:
-        name, port, overrides = self.broker_name(broker_id), self.broker_port(broker_id), self._broker_settings(broker_id)
-        moved = apache_kafka.chosen(self.data)
-        if moved is not None and broker_id in moved.brokers:
-            command = moved.command(overrides, self.log_directory, [JAAS_OPTION] if self.secure else [])
+        name, port = self.broker_name(broker_id), self.broker_port(broker_id)
+        overrides = self._broker_settings(broker_id)
+        kafka = apache_kafka.chosen(self.data)  # The Apache Kafka installation to which brokers were migrated, if any.
+        if kafka is not None and broker_id in kafka.brokers:
+            command = kafka.command(overrides, self.log_directory, [JAAS_OPTION] if self.secure else [])
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
         env = inherited() | ({"KAFKA_OPTS": JAAS_OPTION} if self.secure else {})
@@ -401,8 +401,7 @@ class Layout:
             "maxmemory": self.valkey_maxmemory,
             "maxmemory-policy": "noeviction",
             "save": "",
-            # Housekeeping, such as removing expired keys, runs twice a second instead of ten times.
-            "hz": "2",
+            "hz": "2",  # Housekeeping, such as removing expired keys, runs twice a second instead of ten times.
         }
         command = [str(get_binary_path()), *([str(self.secrets.valkey_file)] if self.secure else [])]
         for name, value in options.items():

@@ -13,8 +13,7 @@ from typing import IO
 
 ATTEMPTS = 10
 RETRY_SECONDS = 0.05
-# Process ids are padded to this width, so that a shorter one overwrites a longer one in a single write.
-PID_WIDTH = 12
+PID_WIDTH = 12  # Process ids are padded to this width, so that a shorter one overwrites a longer one in a single write.
 
 
 class Held(Exception):
@@ -95,8 +94,7 @@ def _remove_if_free(path: Path) -> bool:
                 fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 return False
-            # Between opening and locking, another process may have put its own file here.
-            if _is_same(path, handle):
+            if _is_same(path, handle):  # Between opening and locking, another process may have put its own file here.
                 path.unlink()
             return True
     except FileNotFoundError:

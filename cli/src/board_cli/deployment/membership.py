@@ -14,8 +14,7 @@ from board_cli.files import sync, write_atomically
 from board_cli.installation import PROGRAM
 
 FILE = "brokers.json"
-# Each id has its own ports, so this also bounds the ports of a board.
-BROKER_IDS = range(1, 10)
+BROKER_IDS = range(1, 10)  # Each id has its own ports, so this also bounds the ports of a board.
 
 
 @dataclass(frozen=True)
@@ -28,7 +27,7 @@ class Membership:
     controllers: tuple[int, ...]  # The brokers that also have the controller role.
     # The board's base port when the dynamic quorum (KIP-853) wrote the voters' addresses to its log; None for a static quorum.
     quorum_port_base: int | None = None
-    # The broker of an unfinished command. One that is being removed leaves `brokers` once it may be stopped.
+    # The id of the broker that an unfinished command adds or removes. A leaving broker stays in `brokers` until it is empty.
     adding: int | None = None
     removing: int | None = None
     # Whether the broker in `removing` was added by a drill. The supervisor then removes it if the drill fails to.
@@ -72,10 +71,10 @@ def stored(data: Path) -> Membership | None:
         return None
     try:
         fields = json.loads(path.read_text("utf-8"))
-        found = Membership(**fields | {name: tuple(fields[name]) for name in ("brokers", "controllers")})
-        ids = {found.initial_count, *found.brokers, *({found.adding, found.removing} - {None})}
-        # There must be a controller, every controller must be a broker, and all ids must be in range.
-        if not (set() < {*found.controllers} <= {*found.brokers} and ids <= {*BROKER_IDS}):
+        membership = Membership(**fields | {name: tuple(fields[name]) for name in ("brokers", "controllers")})
+        ids = {membership.initial_count, *membership.brokers, *({membership.adding, membership.removing} - {None})}
+        controllers = {*membership.controllers}
+        if not (controllers and controllers <= {*membership.brokers} and ids <= {*BROKER_IDS}):
             raise ValueError("its ids are not those of a board")
     except FileNotFoundError:
         return None
@@ -83,4 +82,4 @@ def stored(data: Path) -> Membership | None:
         raise CliError(
             f"{path}, the list of this board's brokers, cannot be read ({error}); repair it as docs/operating.md describes"
         ) from error
-    return found
+    return membership

@@ -18,17 +18,17 @@ from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PURGE_SECONDS"
 SECONDS_DEFAULT, SECONDS_MAX = 24 * 3600, 366 * 24 * 3600
-# No purge runs this soon after a start, because the board is still busy then.
-START_SECONDS = 60
+START_SECONDS = 60  # No purge runs this soon after a start, because the board is still busy then.
 # The pause before a retry. It doubles with each failure, because each attempt may publish all data to Kafka again.
 RETRY_SECONDS, RETRY_SECONDS_MAX = 600, 6 * 3600
-OVERDUE_SECONDS = 3600
+OVERDUE_SECONDS = 3600  # `status` reports a fault if a purge is later than this.
+_DOUBLINGS_MAX = 10
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
 class Schedule:
-    """`seconds` is 0 when the job is turned off. Times are seconds since the epoch."""
+    """The interval between purges (0: turned off), and the board's first and last start in seconds since the epoch."""
 
     seconds: int = 0
     first_start: float = 0.0
@@ -39,19 +39,15 @@ class Schedule:
 class History:
     """The outcome of the latest purges. Times are seconds since the epoch, and 0 means never."""
 
-    # Everything that was deleted before this time is erased.
-    erased_until: float = 0.0
-    # Whether the next purge must run even if it finds no deletion in Kafka, as after an attempt that has cut the log and failed.
+    erased_until: float = 0.0  # Everything that was deleted before this time is erased.
+    # Whether the next purge must run even if Kafka shows no deletion, whose event a failed attempt may have removed already.
     is_needed: bool = False
-    # An attempt counts as failed from its beginning until it has succeeded.
     tried_at: float = 0.0
-    failures: int = 0
+    failures: int = 0  # An attempt counts as failed from its beginning until it has succeeded.
     problem: str = ""
 
 
 class Record:
-    """The files in the directory `purge` of a board's data."""
-
     def __init__(self, data: Path) -> None:
         self.directory = data / "purge"
         self.lock_file = self.directory / "lock"
@@ -80,13 +76,14 @@ class Record:
         if not schedule.seconds:
             return None
         if history.failures:
-            pause = min(RETRY_SECONDS << min(history.failures - 1, 10), RETRY_SECONDS_MAX, schedule.seconds)
+            pause = min(RETRY_SECONDS << min(history.failures - 1, _DOUBLINGS_MAX), RETRY_SECONDS_MAX, schedule.seconds)
             due_at = history.tried_at + pause
         else:
             due_at = (history.erased_until or schedule.first_start) + schedule.seconds
-        # A clock that was set back leaves stored times in the future. Those must not postpone the purge: 0.0 means due now.
-        due_at = 0.0 if due_at > time.time() + schedule.seconds + OVERDUE_SECONDS else due_at
-        if schedule.last_start > time.time():
+        # After the clock was set back, stored times lie in the future. The next two checks keep them from postponing the purge.
+        if due_at > time.time() + schedule.seconds + OVERDUE_SECONDS:
+            due_at = 0.0  # As early as possible.
+        if schedule.last_start > time.time():  # The pause after the start cannot be measured, so it is skipped.
             return due_at or time.time()
         return max(due_at, schedule.last_start + min(START_SECONDS, schedule.seconds))
 
@@ -99,26 +96,26 @@ class Record:
         is_running, history, due_at = self.is_running(), self.history(), self.due_at()
         if is_running:
             # The running attempt counts as one of the failures.
-            earlier = f"; an earlier attempt has failed: {history.problem}" if history.failures > 1 else ""
-            return f"purge: running since {_shown(history.tried_at)}{earlier}", bool(earlier)
+            earlier_failure = f"; an earlier attempt has failed: {history.problem}" if history.failures > 1 else ""
+            return f"purge: running since {_local_time(history.tried_at)}{earlier_failure}", bool(earlier_failure)
         if history.failures:
-            again = f"the job tries again at {_shown(due_at)}, or run" if due_at is not None else "run"
-            return f"purge: failed at {_shown(history.tried_at)}: {history.problem}; {again} {PROGRAM} purge", True
+            advice = f"the job tries again at {_local_time(due_at)}, or run" if due_at is not None else "run"
+            return f"purge: failed at {_local_time(history.tried_at)}: {history.problem}; {advice} {PROGRAM} purge", True
         if due_at is not None and time.time() > due_at + OVERDUE_SECONDS:
-            return f"purge: overdue since {_shown(due_at)}; run {PROGRAM} purge", True
+            return f"purge: overdue since {_local_time(due_at)}; run {PROGRAM} purge", True
         if not self.schedule().first_start and not history.erased_until:
             return "", False
-        done = f"what was deleted before {_shown(history.erased_until)} is erased" if history.erased_until else "none yet"
+        result = f"what was deleted before {_local_time(history.erased_until)} is erased" if history.erased_until else "none yet"
         if release := containers.helm_release():
-            return f"purge: {done}; the CronJob {release}-purge starts the next", False
-        following = f"the next is due at {_shown(due_at)}" if due_at is not None else f"the job is off ({VARIABLE}=0)"
-        return f"purge: {done}; {following}", False
+            return f"purge: {result}; the CronJob {release}-purge starts the next", False
+        outlook = f"the next is due at {_local_time(due_at)}" if due_at is not None else f"the job is off ({VARIABLE}=0)"
+        return f"purge: {result}; {outlook}", False
 
 
 def interval_seconds() -> int:
     """The value of BOARD_PURGE_SECONDS. Raises CliError if it is not a number of seconds."""
     value = os.environ.get(VARIABLE, "").strip() or str(SECONDS_DEFAULT)
-    if not (value.isascii() and value.isdigit()) or int(value[:20]) > SECONDS_MAX:
+    if not (value.isascii() and value.isdigit()) or int(value[:20]) > SECONDS_MAX:  # int() refuses a very long string.
         raise CliError(f"{VARIABLE}={value!r} is not allowed: a whole number of seconds up to {SECONDS_MAX}, or 0 for never")
     return int(value)
 
@@ -137,5 +134,5 @@ def _read(kind: type[T], path: Path) -> T:
         return kind()
 
 
-def _shown(moment: float) -> str:
+def _local_time(moment: float) -> str:
     return datetime.fromtimestamp(moment).astimezone().isoformat(timespec="seconds")

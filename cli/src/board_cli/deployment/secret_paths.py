@@ -7,8 +7,7 @@ from pathlib import Path
 DIRECTORY = "secrets"
 # Kafka's super users: NODE for connections between brokers, and ADMIN for the operator's commands.
 NODE, ADMIN = "board-node", "board-admin"
-# These files are in the directory of each client.
-CLIENT_FILE, VALKEY_PASSWORD_FILE = "client.properties", "valkey-password"
+CLIENT_FILE, VALKEY_PASSWORD_FILE = "client.properties", "valkey-password"  # These files are in the directory of each client.
 PROTOCOL = "SASL_SSL"
 MECHANISM = "PLAIN"
 

@@ -29,8 +29,7 @@ class State:
 
     pid: int
     port_base: int
-    # The host:port of an external cluster, or empty if the board runs its own brokers.
-    external_broker: str = ""
+    external_broker: str = ""  # The host:port of an external cluster, or empty if the board runs its own brokers.
     brokers: int = BROKERS
     phase: str = "starting"  # starting | ready | stopping
     processes: list[ProcessState] = field(default_factory=list)

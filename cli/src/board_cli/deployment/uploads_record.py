@@ -22,12 +22,10 @@ class Record:
     """The content of the file. A location is the URL of a bucket, or empty for the directory `uploads`."""
 
     bucket: str = ""
-    # The source and the destination of a move that has not finished.
-    moving: list[str] = field(default_factory=list)
-    # Whether that move leaves the originals, also when it is resumed.
-    keeps_originals: bool = False
+    moving: list[str] = field(default_factory=list)  # The source and destination locations of an unfinished `move-uploads`.
+    keeps_originals: bool = False  # Whether that move leaves the files at the source. Stored, so that a resumed move does too.
     server: dict[str, str] = field(default_factory=dict)  # The values of SERVER_VARIABLES.
-    directory: str = ""  # The data directory to which the bucket belongs.
+    directory: str = ""  # The data directory that owns the bucket. In a copied directory it still names the original.
 
 
 def read(data: Path) -> Record:
@@ -59,7 +57,8 @@ def original_of(data: Path) -> str | None:
 def bucket_in(value: str) -> str:
     """Return `value` without trailing slashes if it looks like a URL, and otherwise "". The web service validates the URL."""
     value = value.strip()
-    return re.sub(r"(?<=[^:/])/+$", "", value) if "://" in value or value.lower().startswith("s3:") else ""
+    is_url = "://" in value or value.lower().startswith("s3:")
+    return re.sub(r"(?<=[^:/])/+$", "", value) if is_url else ""  # The lookbehind keeps the slashes of a bare "s3://".
 
 
 def bucket_of_shell() -> str:
@@ -76,6 +75,6 @@ def aws_variables(data: Path) -> dict[str, str]:
 
 
 def variables(data: Path) -> dict[str, str]:
-    """Return what web's processes need to reach the uploads. They get the shell's credentials only for a bucket."""
+    """Return the web service's variables for reaching the uploads. The shell's AWS credentials are added only for a bucket."""
     bucket = read(data).bucket
     return {VARIABLE: location(data, bucket), **(aws_variables(data) if bucket else {})}

@@ -2,7 +2,8 @@
 
 Each drill has a multiple-choice question in `board_lessons.drills`; the `range(3)` constants above it index the answers. It
 returns `Outcome(answer or None, whether the lesson's claim held, measurements)`. `drill.held` stops a process during a block,
-`People` are simulated users, a `Tail` reads a topic without a group, and a `Place` is a (topic, partition).
+`People` are simulated users, a `Tail` reads a topic without a group (`tail.of(keys, n)` waits for n records with these keys), and
+a `Place` is a (topic, partition). `drill.view` polls the cluster. Posts are keyed by their id; "taken" means accepted.
 """
 
 import signal
@@ -26,10 +27,10 @@ WORKER = f"{GROUP} worker"
 POSTS = 5
 TRIES_MAX = 50  # At most this many posts per partition are written in order to reach every partition.
 POLL_SECONDS = 0.1
-# A group is slower when a typical post takes this much longer than the slowest one before.
+# A group counts as slower if its median delay exceeds its earlier maximum times SLOWER_FACTOR, plus SLOWER_SECONDS.
 SLOWER_FACTOR, SLOWER_SECONDS = 2.0, 1.0
 
-REFUSED, NEVER_READ, READ_LATER = range(3)
+REFUSED, NEVER_READ, READ_LATER = range(3)  # What becomes of the posts that are written while the consumer is stopped.
 
 
 def popular_stops(drill: Drill) -> Outcome:
@@ -38,16 +39,16 @@ def popular_stops(drill: Drill) -> Outcome:
         log = drill.log_of(WORKER)
         posts, refused = _post(people)
         drill.report(texts.POSTS_TAKEN, taken=len(posts), refused=refused)
-        written = tail.of(posts, len(posts))
+        records = tail.of(posts, len(posts))
         lag = drill.view.known_lag(GROUP)
         drill.report(texts.GROUP_LAG, group=GROUP, lag=lag)
-    if len(written) < len(posts):
-        raise CliError(f"{len(posts) - len(written)} posts did not reach {TOPIC}; look at the log of the article worker")
-    began = _wait_for_offsets(log, {record.place for record in written})
-    read = _wait_until_read(drill, [record for record in written if began[record.place] <= record.offset])
-    drill.report(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read)
-    answer = after_stop(taken=len(posts), refused=refused, read=read)
-    return Outcome(answer, answer == READ_LATER, {"taken": len(posts), "refused": refused, "lag": lag, "read_later": read})
+    if len(records) < len(posts):
+        raise CliError(f"{len(posts) - len(records)} posts did not reach {TOPIC}; look at the log of the article worker")
+    resume_at = _wait_for_offsets(log, {record.place for record in records})
+    read_count = _wait_until_read(drill, [record for record in records if resume_at[record.place] <= record.offset])
+    drill.report(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read_count)
+    answer = after_stop(taken=len(posts), refused=refused, read=read_count)
+    return Outcome(answer, answer == READ_LATER, {"taken": len(posts), "refused": refused, "lag": lag, "read_later": read_count})
 
 
 def _post(people: People) -> tuple[set[str], int]:
@@ -70,11 +71,12 @@ def after_stop(*, taken: int, refused: int, read: int) -> int:
 
 def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
     """Wait until the group has committed offsets beyond these records, and return how many it has passed by the timeout."""
-    left = list(records)
+    backlog = list(records)
     for _ in attempts(BACK_SECONDS, POLL_SECONDS):
-        if not (left := [record for record in left if GROUP not in drill.view.readers_of(record.place, record.offset)]):
+        backlog = [record for record in backlog if GROUP not in drill.view.readers_of(record.place, record.offset)]
+        if not backlog:
             break
-    return len(records) - len(left)
+    return len(records) - len(backlog)
 
 
 def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Place, int]:
@@ -84,48 +86,50 @@ def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Pla
     return log.first_offsets()
 
 
-BEGINNING, WHERE_IT_WAS, END = range(3)
+BEGINNING, WHERE_IT_WAS, END = range(3)  # Where in a partition the consumer resumes after it was killed.
 
 
 def popular_is_killed(drill: Drill) -> Outcome:
     """Write to each partition before and after killing the consumer, so that its offset is neither the start nor the end.
 
-    popular resumes from a position in its own store, so a second consumer shows that the group has kept the offset too.
+    `popular` resumes from offsets in its own store. So a new consumer (the newcomer) checks the offsets that Kafka has kept.
     """
     people, ends = drill.people(), drill.view.ends(TOPIC)
     places = sorted(ends)
     with drill.tail_from(ends) as tail:
-        read = _post_into(people, tail, places)
-        if _wait_until_read(drill, list(read.values())) < len(read):
+        old_records = _post_into(people, tail, places)
+        if _wait_until_read(drill, list(old_records.values())) < len(old_records):
             raise CliError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
         with drill.held(WORKER, signal.SIGKILL):
             log = drill.log_of(WORKER)
-            missed = _post_into(people, tail, places)
-            committed, ends = {place: drill.view.committed(GROUP, place) for place in places}, drill.view.ends(TOPIC)
+            new_records = _post_into(people, tail, places)
+            committed = {place: drill.view.committed(GROUP, place) for place in places}
+            ends = drill.view.ends(TOPIC)
             for place in places:
                 drill.report(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
             newcomer = _where_a_newcomer_begins(drill, places)
-    began = _wait_for_offsets(log, places)
+    starts = _wait_for_offsets(log, places)
     for place in places:
-        drill.report(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=began[place])
-    answers = {after_kill(committed=committed[place], missed=missed[place].offset, began=began[place]) for place in places}
-    answer = answers.pop() if len(answers) == 1 else None
-    is_kept = all(read[place].offset < newcomer.get(place, -1) <= missed[place].offset for place in places)
-    offsets = {"committed": committed, "end": ends, "continued_at": began, "newcomer_at": newcomer}
-    facts = {name: "/".join(str(found.get(place, "–")) for place in places) for name, found in offsets.items()}
+        drill.report(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=starts[place])
+    answers = {after_kill(committed=committed[place], missed=new_records[place].offset, began=starts[place]) for place in places}
+    answer = answers.pop() if len(answers) == 1 else None  # No answer fits if the partitions disagree.
+    # The newcomer must begin after the record that was read before the kill, and must not skip the first one after the kill.
+    is_kept = all(old_records[place].offset < newcomer.get(place, -1) <= new_records[place].offset for place in places)
+    offsets = {"committed": committed, "end": ends, "continued_at": starts, "newcomer_at": newcomer}
+    facts = {name: "/".join(str(by_place.get(place, "–")) for place in places) for name, by_place in offsets.items()}
     return Outcome(answer, answer == WHERE_IT_WAS and is_kept, facts)
 
 
 def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
     """Post until every partition has a new record, and return the first record of each."""
-    first: dict[Place, Record] = {}
+    first_records: dict[Place, Record] = {}
     for _ in range(TRIES_MAX * len(places)):
-        found = tail.of({people.post()}, 1)
-        if not found:
+        records = tail.of({people.post()}, 1)
+        if not records:
             break
-        first.setdefault(found[0].place, found[0])
-        if len(first) == len(places):
-            return first
+        first_records.setdefault(records[0].place, records[0])
+        if len(first_records) == len(places):
+            return first_records
     raise CliError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
 
 
@@ -133,42 +137,41 @@ def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Pl
     """Return the first offsets that a new consumer reads if it knows only the group's name."""
     with Tail(drill.layout.bootstrap_servers, dict.fromkeys(places, OFFSET_STORED), GROUP) as tail:
         tail.read_to_the_end(SHORT_SECONDS)
-    first = {record.place: record.offset for record in reversed(tail.records)}
-    for (_, partition), offset in sorted(first.items()):
+    first_offsets = {record.place: record.offset for record in reversed(tail.records)}  # The earliest offset wins.
+    for (_, partition), offset in sorted(first_offsets.items()):
         drill.report(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
-    return first
+    return first_offsets
 
 
 def after_kill(*, committed: int, missed: int, began: int) -> int | None:
-    """Classify `began`, the offset of resuming, which may be past `committed`. `missed` is the first offset of the outage."""
+    """Choose the answer from `began`, the offset at which reading resumed. `missed`: the first offset written after the kill."""
     if began == 0:
         return BEGINNING
-    if began < committed:
+    if began < committed:  # Committed records are read again, which no answer describes.
         return None
     return WHERE_IT_WAS if began <= missed else END
 
 
-STOPS_TOO, GETS_SLOWER, CONTINUES = range(3)
+STOPS_TOO, GETS_SLOWER, CONTINUES = range(3)  # What one group does while another group is stopped.
 
 
 def one_group_stops(drill: Drill) -> Outcome:
     """Compare how long posts take until read-view shows them, before and while the other group is stopped."""
     people = drill.people()
-    before = _seconds_until_shown(people)
+    delays_before = _seconds_until_shown(people)
     with drill.held(WORKER):
-        meanwhile = _seconds_until_shown(people)
+        delays_during = _seconds_until_shown(people)
         lags = {group: drill.view.known_lag(group) for group in (GROUP, OTHER_GROUP)}
         for group, lag in lags.items():
             drill.report(texts.GROUP_LAG, group=group, lag=lag)
-    if None in before:
+    if None in delays_before:
         raise CliError(f"{OTHER_GROUP} did not show a post within {SHORT_SECONDS:.0f} s, before anything was stopped")
-    answer = effect(before, meanwhile)
-    shown = [seconds for seconds in meanwhile if seconds is not None]
-    if shown:
-        drill.report(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(shown), seconds=statistics.median(shown))
-    # What one group has read must still be there for the other.
-    holds = answer == CONTINUES and lags[GROUP] >= POSTS
-    return Outcome(answer, holds, {"posts": POSTS, "shown": len(shown), "lag": lags[GROUP]})
+    answer = effect(delays_before, delays_during)
+    delays = [seconds for seconds in delays_during if seconds is not None]
+    if delays:
+        drill.report(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(delays), seconds=statistics.median(delays))
+    holds = answer == CONTINUES and lags[GROUP] >= POSTS  # What one group has read must still be there for the other.
+    return Outcome(answer, holds, {"posts": POSTS, "shown": len(delays), "lag": lags[GROUP]})
 
 
 def _seconds_until_shown(people: People) -> list[float | None]:
@@ -179,5 +182,6 @@ def effect(before: Sequence[float | None], meanwhile: Sequence[float | None]) ->
     """Compare the seconds until each post became visible. None stands for a post that never did."""
     if None in meanwhile:
         return STOPS_TOO
-    usual, now = max(delay or 0.0 for delay in before), statistics.median(delay or 0.0 for delay in meanwhile)
-    return GETS_SLOWER if now > usual * SLOWER_FACTOR + SLOWER_SECONDS else CONTINUES
+    longest_before = max(delay or 0.0 for delay in before)
+    median_during = statistics.median(delay or 0.0 for delay in meanwhile)
+    return GETS_SLOWER if median_during > longest_before * SLOWER_FACTOR + SLOWER_SECONDS else CONTINUES

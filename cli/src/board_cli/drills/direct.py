@@ -71,8 +71,7 @@ class DirectWriting:
     def __init__(self, bootstrap_servers: str, topic: str, start: int) -> None:
         """`start` is the partition's current end offset."""
         self.taken = self.refused = 0  # The numbers of acknowledged and of failed writes.
-        # The longest time until a record was acknowledged.
-        self.silence_seconds = 0.0
+        self.silence_seconds = 0.0  # The longest time until a record was acknowledged.
         self._bootstrap_servers, self._topic, self._start = bootstrap_servers, topic, start
         self._accepted: set[bytes] = set()
         self._stop, self._acknowledged = threading.Event(), threading.Event()

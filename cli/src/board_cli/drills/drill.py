@@ -65,7 +65,7 @@ class Drill:
     ) -> None:
         """Leader changes are reported only for `topic`. `is_watched` means that a user follows the drill on a web page."""
         self.layout = layout
-        self.replicas = replicas  # The replication factor of the topic under test: 3, or 1 on the topic SINGLE.
+        self.replicas = replicas  # The replication factor of the topic under test: 3, or 1 for the experiment topic SINGLE.
         self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
         self._is_watched = is_watched
         self._terminal, self._language = terminal, language
@@ -79,7 +79,7 @@ class Drill:
         self._report_file.step(text, **values)
 
     def linger(self) -> None:
-        """Pause if a user is watching, because a failover is over before anybody can find it on the cluster map."""
+        """Pause if a user is watching, because a failover is over before anybody can find it in the page's cluster diagram."""
         if self._is_watched:
             self.report(texts.LOOK, seconds=LINGER_SECONDS)
             self.view.poll_until(lambda snapshot: False, LINGER_SECONDS)
@@ -172,15 +172,16 @@ class Drill:
 
     def in_sync(self) -> None:
         """Wait until every broker is alive, and every replica in the ISR."""
-        healthy, what = self._is_healthy, "every replica is in the ISR"
-        self.view.watch(lambda snapshot: healthy(snapshot) and self.view.all_brokers_agree(healthy), BACK_SECONDS, what)
+        is_healthy, goal = self._is_healthy, "every replica is in the ISR"
+        self.view.watch(lambda snapshot: is_healthy(snapshot) and self.view.all_brokers_agree(is_healthy), BACK_SECONDS, goal)
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
         """Return the id of the broker that leads the partition. Raises CliError if it has no leader."""
-        return self._roles(topic, partition)[0]
+        leader, _controller, _replicas = self._roles(topic, partition)
+        return leader
 
     def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
-        """Return a follower other than the active controller: if that hung, nobody would expire its session for a while."""
+        """Return a follower to suspend. The active controller is skipped, because it is the node that fences a hanging broker."""
         leader, controller, replicas = self._roles(topic, partition)
         # A partition with one replica has no follower, and any other broker stands in for it.
         return next(node for node in (*sorted(replicas), *self.layout.broker_ids) if node not in (leader, controller))
@@ -188,13 +189,13 @@ class Drill:
     def _roles(self, topic: str, partition: int) -> tuple[int, int, tuple[int, ...]]:
         """Return leader, controller and replicas from one snapshot. This waits, because a busy broker may not respond in time."""
 
-        def found(snapshot: Cluster) -> tuple[int | None, int | None]:
-            place = snapshot.partitions.get((topic, partition))
-            return None if place is None else place.leader, snapshot.controller
+        def leader_and_controller(snapshot: Cluster) -> tuple[int | None, int | None]:
+            state = snapshot.partitions.get((topic, partition))
+            return (None if state is None else state.leader), snapshot.controller
 
-        what = f"{topic}-{partition} has a leader"
-        snapshot = self.view.watch(lambda snapshot: None not in found(snapshot), SHORT_SECONDS, what)
-        leader, controller = found(snapshot)
+        goal = f"{topic}-{partition} has a leader"
+        snapshot = self.view.watch(lambda snapshot: None not in leader_and_controller(snapshot), SHORT_SECONDS, goal)
+        leader, controller = leader_and_controller(snapshot)
         assert leader is not None and controller is not None
         return leader, controller, snapshot.partitions[topic, partition].replicas
 

@@ -59,12 +59,14 @@ class Journal:
 
 def held(path: Path) -> frozenset[str]:
     """The names of the processes that a drill holds stopped."""
-    return frozenset(_read(path)[1])
+    _suspended, names = _read(path)
+    return frozenset(names)
 
 
 def restore(path: Path) -> None:
     """Undo what a dead drill has left. Only the holder of the drills' lock may do this."""
-    for pid, started in _read(path)[0].items():
+    start_times, _held = _read(path)  # Deleting the file is enough to let the held processes restart.
+    for pid, started in start_times.items():
         _resume(int(pid), started)
     path.unlink(missing_ok=True)
 
@@ -95,16 +97,16 @@ def _resume(pid: int, started: str) -> None:
 
 def _place(path: Path) -> list[int]:
     """Identify the journal's directory by device and inode, which survive a rename but differ in a copy."""
-    found = path.parent.stat()
-    return [found.st_dev, found.st_ino]
+    status = path.parent.stat()
+    return [status.st_dev, status.st_ino]
 
 
 def _read(path: Path) -> tuple[dict[str, str], list[str]]:
-    """Return the suspended and the held processes. A damaged file is ignored, as a power cut also ends processes."""
+    """Return the suspended and the held processes. A damaged file is ignored: it takes a power cut, which ended them too."""
     try:
-        found = json.loads(path.read_text())
-        if "place" in found and found["place"] != _place(path):
+        changes = json.loads(path.read_text())
+        if "place" in changes and changes["place"] != _place(path):
             return {}, []
-        return dict(found["suspended"]), list(found["held"])
+        return dict(changes["suspended"]), list(changes["held"])
     except (FileNotFoundError, ValueError):
         return {}, []

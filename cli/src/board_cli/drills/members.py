@@ -48,9 +48,8 @@ class Member:
     def __init__(self, bootstrap_servers: str, topic: str, name: str, protocol: str = CLASSIC) -> None:
         self.name = name
         self.values: list[bytes] = []
-        # When it read each record, and when each partition was taken from it.
-        self.read_at: list[float] = []
-        self.revoked_at: list[float] = []
+        self.read_at: list[float] = []  # When it read each record.
+        self.revoked_at: list[float] = []  # When each partition was taken from it.
         self.is_refused = False  # The group is full, or the brokers have its protocol turned off.
         own = {"group.id": GROUPS[protocol], "group.protocol": protocol, "client.id": name}
         # With auto-commit, the next owner of a revoked partition continues where this member stopped.
@@ -58,7 +57,7 @@ class Member:
             bootstrap_servers, own | {"auto.offset.reset": "latest", "enable.auto.commit": True}
         )
         common = {setting: value for setting, value in settings.items() if setting not in CLASSIC_SETTINGS}
-        self._consumer = Consumer(common | CLASSIC_SETTINGS if protocol == CLASSIC else common)
+        self._consumer = Consumer((common | CLASSIC_SETTINGS) if protocol == CLASSIC else common)
         self._consumer.subscribe([topic], on_revoke=self._revoked)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -89,52 +88,54 @@ class Member:
         self._consumer.close()
 
 
-# Both are keyed by protocol. Teams has each group's members; Shares has each member's number of partitions (not share groups).
-Teams = dict[str, list[Member]]
-Shares = dict[str, dict[str, int]]
+Teams = dict[str, list[Member]]  # Protocol -> the members of its group.
+Shares = dict[str, dict[str, int]]  # Protocol -> member's name -> its number of partitions. Unrelated to Kafka's share groups.
 
 
 def four_consumers(drill: Drill) -> Outcome:
+    """Start a consumer per partition, add one more and measure the pauses, then check that new records are read exactly once."""
     servers = drill.layout.bootstrap_servers
     topic = playground.ensure(servers, drill.replicas)
-    offers = offers_consumer_groups(servers, kafka_clients.security(servers), SHORT_SECONDS)
-    teams: Teams = {protocol: [] for protocol in GROUPS if offers or protocol == CLASSIC}
+    has_kip_848 = offers_consumer_groups(servers, kafka_clients.security(servers), SHORT_SECONDS)
+    teams: Teams = {protocol: [] for protocol in GROUPS if has_kip_848 or protocol == CLASSIC}
     with ExitStack() as stack:
         for protocol in teams:
             stack.callback(_delete_group, servers, GROUPS[protocol])
 
-        def grow(size: int) -> Shares:
+        def grow(size: int) -> Shares:  # Starts members until each group has `size`, and waits for the rebalance.
             for protocol, members in teams.items():
                 while len(members) < size:
                     members.append(stack.enter_context(Member(servers, topic, f"consumer-{len(members) + 1}", protocol)))
             return _wait_for_shares(drill, teams)
 
         with _ticking(servers, topic):
-            before = grow(PARTITIONS)
-            teams = {protocol: teams[protocol] for protocol in before}  # Drops a group that has refused all its members.
+            initial_shares = grow(PARTITIONS)
+            teams = {protocol: teams[protocol] for protocol in initial_shares}  # Drops a group that has refused all its members.
             if CONSUMER not in teams:
                 drill.report(texts.ONLY_CLASSIC)
             drill.report(texts.FOURTH_JOINS, milliseconds=TICK_MS)
             began = time.monotonic()
             shares = grow(PARTITIONS + 1)
             pauses = _pauses(drill, teams, shares, began)
-        written = _write(servers, topic)
-        read = [_wait_until_read(members, written) for members in teams.values()]
-    each = " + ".join(str(len(values)) for values in read[-1])
-    drill.report(texts.RECORDS_READ, written=len(written), read=each)
+        new_values = _write(servers, topic)
+        reads_by_group = [_wait_until_read(members, new_values) for members in teams.values()]
+    read_by_each = " + ".join(str(len(values)) for values in reads_by_group[-1])  # The report shows only the last group.
+    drill.report(texts.RECORDS_READ, written=len(new_values), read=read_by_each)
     answers = {use_of_last(list(shares[name].values()), refused=team[-1].is_refused) for name, team in teams.items()}
     answer = answers.pop() if len(answers) == 1 else None  # No answer fits if the two protocols disagree.
-    twice, unread = map(sum, zip(*(compare(written, values) for values in read), strict=True))
+    comparisons = [compare(new_values, values) for values in reads_by_group]
+    read_twice = sum(duplicates for duplicates, _ in comparisons)
+    unread = sum(gaps for _, gaps in comparisons)
     facts: Facts = {
         "consumers": min(map(len, shares.values())),
-        "records": len(written),
-        "read_by_each": each,
-        "read_twice": twice,
+        "records": len(new_values),
+        "read_by_each": read_by_each,
+        "read_twice": read_twice,
         "unread": unread,
         **pauses,
     }
     is_divided = all(sum(counts.values()) == PARTITIONS for counts in shares.values())
-    return Outcome(answer, answer == IDLES and is_divided and not twice and not unread, facts)
+    return Outcome(answer, answer == IDLES and is_divided and not read_twice and not unread, facts)
 
 
 def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tuple[int, int]:
@@ -156,13 +157,13 @@ def longest_pause(read_at: Sequence[float], began: float) -> float:
 
 
 def _pauses(drill: Drill, teams: Teams, shares: Shares, began: float) -> Facts:
-    """Measure the revocations and pauses of the earlier members. One that has lost its partition does not count as paused."""
+    """Measure the first three members' revocations and pauses. A member that is left without a partition has no pause."""
     facts: Facts = {}
     for protocol, members in teams.items():
-        earlier = members[:PARTITIONS]
-        revoked = sum(at > began for member in earlier for at in member.revoked_at)
-        owners = [member for member in earlier if shares[protocol].get(member.name)]
-        seconds = max((longest_pause(owner.read_at[:], began) for owner in owners), default=0.0)
+        old_members = members[:PARTITIONS]
+        revoked = sum(at > began for member in old_members for at in member.revoked_at)
+        owners = [member for member in old_members if shares[protocol].get(member.name)]
+        seconds = max((longest_pause(owner.read_at[:], began) for owner in owners), default=0.0)  # A copy, as the list grows.
         drill.report(texts.PAUSED, protocol=protocol, revoked=revoked, milliseconds=round(seconds * 1000))
         facts |= {f"{protocol}_revoked": revoked, f"{protocol}_pause_ms": round(seconds * 1000)}
     return facts
@@ -171,23 +172,24 @@ def _pauses(drill: Drill, teams: Teams, shares: Shares, began: float) -> Facts:
 def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
     """Wait until all partitions are assigned and being read. A group that has rejected all its members is left out."""
 
-    def admitted() -> dict[str, int]:
+    def member_counts() -> dict[str, int]:
         counts = {protocol: sum(not member.is_refused for member in members) for protocol, members in teams.items()}
         return {protocol: count for protocol, count in counts.items() if count or protocol == CLASSIC}
 
     def is_divided(snapshot: Cluster) -> bool:
-        found = [(_shares(snapshot, protocol), count) for protocol, count in admitted().items()]
-        return all(len(shares) == count and sum(shares.values()) >= PARTITIONS for shares, count in found)
+        groups = [(_shares(snapshot, protocol), count) for protocol, count in member_counts().items()]
+        return all(len(shares) == count and sum(shares.values()) >= PARTITIONS for shares, count in groups)
 
-    # Each step of the consumer protocol takes a heartbeat, and other clusters may ask for one in 15 seconds.
+    # The timeout is long, because each step of a KIP-848 rebalance takes a heartbeat, which some clusters space 15 s apart.
     snapshot = drill.view.watch(is_divided, BACK_SECONDS, f"{len(teams[CLASSIC])} consumers share the partitions")
-    shares, settled = {protocol: _shares(snapshot, protocol) for protocol in admitted()}, time.monotonic()
-    for protocol, found in shares.items():
-        listed = ", ".join(f"{name}: {count}" for name, count in sorted(found.items()))
-        drill.report(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
-    owners = [member for protocol, found in shares.items() for member in teams[protocol] if found.get(member.name)]
+    shares = {protocol: _shares(snapshot, protocol) for protocol in member_counts()}
+    stable_at = time.monotonic()
+    for protocol, by_member in shares.items():
+        text = ", ".join(f"{name}: {count}" for name, count in sorted(by_member.items()))
+        drill.report(texts.SHARES, shares=f"{text} (group.protocol={protocol})")
+    owners = [member for protocol, by_member in shares.items() for member in teams[protocol] if by_member.get(member.name)]
     if not wait_until(
-        lambda: all(owner.read_at and owner.read_at[-1] > settled for owner in owners), SHORT_SECONDS, POLL_SECONDS
+        lambda: all(owner.read_at and owner.read_at[-1] > stable_at for owner in owners), SHORT_SECONDS, POLL_SECONDS
     ):
         raise CliError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     return shares

@@ -28,15 +28,16 @@ from board_cli.waiting import attempts
 MOVE_SECONDS = 180.0  # A JVM starts slowly on a busy machine.
 # `migrate check` is retried, because it fails while a replica of any topic is behind for a moment.
 CHECK_SECONDS, CHECK_AGAIN_SECONDS = 30.0, 1.0
-ORDER = re.compile(r"^order: ([\d, ]+) ", re.MULTILINE)  # The line of `migrate check` that lists the brokers still to move.
+ORDER = re.compile(r"^order: (?P<ids>[\d, ]+) ", re.MULTILINE)  # `migrate check` lists the brokers still to move in this line.
 
 
 def move_to_kafka(drill: Drill) -> Outcome:
     kafka = apache_kafka.installed()
 
-    def move_next(left: Sequence[int]) -> None:
-        brokers = tuple(node for node in drill.layout.broker_ids if node not in left[1:])
-        _move(drill, left[0], replace(kafka, brokers=brokers), texts.TO_KAFKA)
+    def move_next(unmoved_ids: Sequence[int]) -> None:
+        next_id, *later_ids = unmoved_ids
+        brokers = tuple(node for node in drill.layout.broker_ids if node not in later_ids)
+        _move(drill, next_id, replace(kafka, brokers=brokers), texts.TO_KAFKA)
 
     return _move_all(drill, move_next)
 
@@ -46,8 +47,9 @@ def move_back(drill: Drill) -> Outcome:
     if kafka is None or not kafka.brokers:
         raise CliError(f"no broker of this board is Apache Kafka; {PROGRAM} drill move-to-kafka moves them there")
 
-    def move_next(left: Sequence[int]) -> None:
-        _move(drill, left[0], replace(kafka, brokers=tuple(left[1:])), texts.BACK_FROM_KAFKA)
+    def move_next(unmoved_ids: Sequence[int]) -> None:
+        next_id, *later_ids = unmoved_ids
+        _move(drill, next_id, replace(kafka, brokers=tuple(later_ids)), texts.BACK_FROM_KAFKA)
 
     return _move_all(drill, move_next, "--back")
 
@@ -56,26 +58,25 @@ BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)  # Indexes of the answers i
 
 
 def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options: str) -> Outcome:
-    """Move one broker after the other, in the order of `tinykraft migrate check`."""
+    """Move one broker after the other, in the order of `tinykraft migrate check`. Open segments reveal if files are replaced."""
     moves = []
     with drill.posting() as posting, ExitStack() as stack:
         segments = {path: stack.enter_context(path.open("rb")) for path in _segments(drill)}
-        while left := check(drill, *options):
+        while unmoved_ids := check(drill, *options):
             began = time.monotonic()
-            move_next(left)
+            move_next(unmoved_ids)
             moves.append((began, time.monotonic()))
         if not moves:
             raise CliError("every broker has been moved already, so there is nothing to measure")
         copied = not all(_is_same(path, file) for path, file in segments.items())
         facts = drill.settle(posting)  # Waits until the posts are visible, and counts those that are lost.
-    # Each move is compared with its own posts, because one move can take several times as long as another.
+    # The board stopped if a post waited longer than the move during which it was written. Moves vary too much for a fixed limit.
     stopped = bool(posting.refused) or any(posting.longest_wait(began, ended) > ended - began for began, ended in moves)
     answer = after_move(stopped=stopped, copied=copied)
     return Outcome(answer, answer == SAME_FILES and not facts["lost"], facts)
 
 
 def _segments(drill: Drill) -> list[Path]:
-    """Return the segment files of the article topic on all brokers."""
     directories = [drill.layout.data / drill.layout.broker_name(node) for node in drill.layout.broker_ids]
     return [path for directory in directories for path in directory.glob(f"{TOPIC}-*/*.log")]
 
@@ -95,13 +96,13 @@ def after_move(*, stopped: bool, copied: bool) -> int:
 def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
     """Restart a broker with the program that `kafka` assigns to it. If that fails, restore the previous assignment."""
     data = drill.layout.data
-    before = apache_kafka.chosen(data) or replace(kafka, brokers=())
+    old_setting = apache_kafka.chosen(data) or replace(kafka, brokers=())
     kafka.save(data)
     drill.report(text, name=drill.layout.broker_name(broker_id))
     try:
         drill.restart(broker_id, MOVE_SECONDS)
     except BaseException:
-        before.save(data)
+        old_setting.save(data)
         raise
 
 
@@ -110,10 +111,10 @@ def check(drill: Drill, *options: str) -> list[int]:
     command = (tinykraft(), "migrate", "check", *options, *kafka_clients.options(drill.layout))
     for _ in attempts(CHECK_SECONDS, CHECK_AGAIN_SECONDS):
         try:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
+            result = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
         except subprocess.TimeoutExpired as error:
             raise CliError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
-        order = ORDER.search(done.stdout)
-        if done.returncode == 0:
-            return [int(node) for node in order[1].split(",")] if order is not None else []
-    raise CliError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")
+        order = ORDER.search(result.stdout)
+        if result.returncode == 0:
+            return [int(node) for node in order["ids"].split(",")] if order is not None else []
+    raise CliError(f"the brokers cannot be moved now:\n{result.stdout}{result.stderr}")

@@ -20,14 +20,12 @@ class Posting:
     SUMMARY = texts.POSTS_MEANWHILE  # The message with which `Drill.settle` reports the counts.
 
     def __init__(self, people: People, interval_seconds: float = INTERVAL_SECONDS) -> None:
-        """Each user pauses for `interval_seconds` between two posts."""
         self.taken = self.refused = 0  # The numbers of accepted posts, and of those that got an error or no response.
         self.shown = 0  # The number of posts that read-view lists.
         self.silence_seconds = 0.0  # The longest delay between writing a post and seeing it in the list.
         self.newest_shown = 0.0  # When the newest post that is shown was written, by time.monotonic().
         self._people, self._interval_seconds = people, interval_seconds
-        # Maps the id of each post that is not visible yet to the time at which it was written.
-        self._waiting: dict[str, float] = {}
+        self._waiting: dict[str, float] = {}  # Maps the id of each post that is not visible yet to the time of its writing.
         self._waits: list[tuple[float, float]] = []  # When each post that is shown was written, and how long it waited.
         self._lock = threading.Lock()
         self._stop, self._all_written = threading.Event(), threading.Event()
@@ -101,15 +99,14 @@ class Posting:
             for item in board.pages("read-view", "articles", board_id=self._people.board_id):
                 if int(item["id"]) < oldest:
                     return
-                since = waiting.get(item["id"])
-                if since is not None:
-                    waited = time.monotonic() - since
-                    self._waits.append((since, waited))
-                    self.silence_seconds = max(self.silence_seconds, waited)
-                    self.newest_shown = max(self.newest_shown, since)
+                written_at = waiting.get(item["id"])
+                if written_at is not None:
+                    delay = time.monotonic() - written_at
+                    self._waits.append((written_at, delay))
+                    self.silence_seconds = max(self.silence_seconds, delay)
+                    self.newest_shown = max(self.newest_shown, written_at)
                     self.shown += 1
-                    # This comes last, because `lost` returns as soon as no post is waiting.
-                    with self._lock:
+                    with self._lock:  # This comes last, because `lost` returns as soon as no post is waiting.
                         del self._waiting[item["id"]]
         except (Refused, NoResponse):
             return

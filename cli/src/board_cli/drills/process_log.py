@@ -25,13 +25,13 @@ class ProcessLog:
 
     def first_offsets(self) -> dict[Place, int]:
         """Return the offset at which the process's consumer began to read each partition."""
-        found: dict[Place, int] = {}
+        offsets: dict[Place, int] = {}
         for line in self.new_text().splitlines():
             message = _message(line)
             if message.startswith(ASSIGNED):
                 for topic, partition, offset in PARTITION.findall(message):
-                    found.setdefault((topic, int(partition)), int(offset))
-        return found
+                    offsets.setdefault((topic, int(partition)), int(offset))
+        return offsets
 
 
 def _message(line: str) -> str:

@@ -28,24 +28,26 @@ SESSION_SECONDS = 40.0  # A follower that hangs leaves the ISR when its session 
 AT_ONCE_SECONDS = 3.0  # Anything faster counts as immediate.
 END_BYTES = 64 << 10  # A new record is within this distance of a segment's end, because only drills write to these topics.
 
-CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
+CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)  # What a client with only one bootstrap address can do.
 
 
 def one_address(drill: Drill) -> Outcome:
     """Write to a partition with a client whose only bootstrap address is a broker that does not lead that partition."""
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
-    first = next(node for node in drill.layout.broker_ids if node != partition.leader)
-    address = f"{HOST}:{drill.layout.broker_port(first)}"
+    non_leader = next(node for node in drill.layout.broker_ids if node != partition.leader)
+    address = f"{HOST}:{drill.layout.broker_port(non_leader)}"
     drill.report(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
     brokers = writer.known_brokers()
     drill.report(texts.ADDRESSES_LEARNED, brokers=", ".join(map(str, brokers)))
-    with_one = writer.write(b"one address")
-    with_all = with_one if with_one is not None else Writer(drill.layout.bootstrap_servers, topic, partition.index).write(b"all")
-    if with_one is not None:
-        drill.report(texts.WRITTEN, leader=partition.leader, milliseconds=round(with_one * 1000))
-    answer = reach(with_one, with_all)
+    seconds_with_one = writer.write(b"one address")
+    if seconds_with_one is None:  # Try all addresses, to tell a missing address from a broken cluster.
+        seconds_with_all = Writer(drill.layout.bootstrap_servers, topic, partition.index).write(b"all")
+    else:
+        seconds_with_all = seconds_with_one
+        drill.report(texts.WRITTEN, leader=partition.leader, milliseconds=round(seconds_with_one * 1000))
+    answer = reach(seconds_with_one, seconds_with_all)
     return Outcome(answer, answer == CAN_WRITE, {"leader": partition.leader or 0, "addresses_learned": len(brokers)})
 
 
@@ -63,7 +65,7 @@ def _last_preferred_leader(drill: Drill, topic: str) -> int:
 
 
 def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
-    """Return a partition that broker `wanted` leads, once other brokers lead others, as the drill's question assumes."""
+    """Wait until `wanted` and another broker both lead partitions, as the question assumes. Return one that `wanted` leads."""
 
     def by_leader(snapshot: Cluster) -> dict[int, Partition]:
         partitions = [partition for partition in snapshot.partitions.values() if partition.topic == topic]
@@ -75,15 +77,15 @@ def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
     def is_spread(snapshot: Cluster) -> bool:
         if by_leader(snapshot).keys() > {wanted}:  # A proper superset: `wanted` and at least one other broker lead.
             return True
-        # Leaders that have moved return to the first replica, once that is in the ISR.
+        # Earlier drills may have moved the leaders. A preferred election moves each back to its partition's first replica.
         admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
         return False
 
-    what = f"broker {wanted} and another one lead partitions of {topic}"
-    return by_leader(drill.view.watch(is_spread, SHORT_SECONDS, what))[wanted]
+    goal = f"broker {wanted} and another one lead partitions of {topic}"
+    return by_leader(drill.view.watch(is_spread, SHORT_SECONDS, goal))[wanted]
 
 
-ON_ONE, ON_TWO, ON_THREE = range(3)
+ON_ONE, ON_TWO, ON_THREE = range(3)  # On how many brokers a record is stored.
 
 
 def three_copies(drill: Drill) -> Outcome:
@@ -95,13 +97,13 @@ def three_copies(drill: Drill) -> Outcome:
     drill.report(texts.RECORD_WRITTEN, value=text, topic=topic)
     directories = {node: drill.layout.data / drill.layout.broker_name(node) / f"{topic}-0" for node in drill.layout.broker_ids}
     for _ in attempts(AT_ONCE_SECONDS, POLL_SECONDS):
-        having = {broker: path for broker, directory in directories.items() if (path := _file_with(text.encode(), directory))}
-        if len(having) == len(directories):
+        files = {broker: path for broker, directory in directories.items() if (path := _file_with(text.encode(), directory))}
+        if len(files) == len(directories):
             break
-    for broker, path in having.items():
+    for broker, path in files.items():
         drill.report(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
-    answer = copies(len(having))
-    return Outcome(answer, answer == ON_THREE, {"copies": len(having), "brokers": ", ".join(map(str, having))})
+    answer = copies(len(files))
+    return Outcome(answer, answer == ON_THREE, {"copies": len(files), "brokers": ", ".join(map(str, files))})
 
 
 def copies(count: int) -> int:
@@ -112,7 +114,7 @@ def copies(count: int) -> int:
 
 def _file_with(text: bytes, directory: Path) -> Path | None:
     """Return the newest segment if the text is near its end, and otherwise None."""
-    for path in sorted(directory.glob("*.log"))[-1:]:
+    for path in sorted(directory.glob("*.log"))[-1:]:  # The newest segment, if there is any.
         with path.open("rb") as segment:
             segment.seek(max(0, path.stat().st_size - END_BYTES))
             return path if text in segment.read() else None
@@ -129,33 +131,33 @@ def acks(drill: Drill) -> Outcome:
     topic = playground.ensure(servers, drill.replicas)
     writers = {name: Writer(servers, topic, 0, name) for name in ACKS}
     for writer in writers.values():
-        writer.write(b"connected")
-    hanging = drill.follower(topic)
-    took: dict[str, float | None] = {}
-    left = False
-    drill.view.report_changes()
+        writer.write(b"connected")  # Connects now, so that the measured write does not include that time.
+    follower = drill.follower(topic)
+    durations: dict[str, float | None] = {}
+    has_left = False
+    drill.view.report_changes()  # Takes the snapshot against which later changes are reported.
     # The order matters: the pool waits for its writers on exit, so the broker must be resumed first.
-    with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(hanging):
+    with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(follower):
         drill.report(texts.THREE_WRITES, partition=f"{topic}-0")
-        running = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
-        for done in as_completed(running):
-            name = running[done]
-            took[name] = seconds = done.result()
+        futures = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
+        for future in as_completed(futures):
+            name = futures[future]
+            durations[name] = seconds = future.result()
             if seconds is None:
                 drill.report(texts.NOT_ACKNOWLEDGED, acks=name, seconds=SESSION_SECONDS)
             elif name == "0":
                 drill.report(texts.NOT_WAITED)
             else:
                 if seconds > AT_ONCE_SECONDS:  # Report the ISR change before the acknowledgement that waited for it.
-                    left = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, hanging), SHORT_SECONDS) is not None
+                    has_left = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, follower), SHORT_SECONDS) is not None
                 drill.report(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
-    facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
-    answer = answered_at_once(took)
+    facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in durations.items() if seconds is not None}
+    answer = answered_at_once(durations)
     # The lesson holds only if acks=all was acknowledged after the follower left the ISR; otherwise it waited for something else.
-    return Outcome(answer, answer == WITHOUT_FOLLOWERS and left, facts)
+    return Outcome(answer, answer == WITHOUT_FOLLOWERS and has_left, facts)
 
 
 def answered_at_once(took: Mapping[str, float | None]) -> int | None:
     """Choose the answer from the seconds until the acknowledgement for each `acks` setting."""
-    quick = tuple(name for name in ACKS if (seconds := took[name]) is not None and seconds < AT_ONCE_SECONDS)
-    return {ACKS: ALL_AT_ONCE, ACKS[:2]: WITHOUT_FOLLOWERS, ACKS[:1]: NOBODY_ASKED}.get(quick)
+    quick_acks = tuple(name for name in ACKS if (seconds := took[name]) is not None and seconds < AT_ONCE_SECONDS)
+    return {ACKS: ALL_AT_ONCE, ("0", "1"): WITHOUT_FOLLOWERS, ("0",): NOBODY_ASKED}.get(quick_acks)

@@ -34,19 +34,19 @@ def one_post(drill: Drill) -> Outcome:
     """Follow a post to its consumers, and check that `popular` learned of it neither by HTTP nor from the database."""
     people, log = drill.people(), drill.log_of(READER)
     with drill.tail(TOPIC) as tail:
-        began, began_at = time.monotonic(), time.time()
+        began, began_at = time.monotonic(), time.time()  # Wall-clock time is needed to compare with the record's timestamp.
         article_id, request_id = people.post_with_request_id()
         drill.report(texts.POST_TAKEN, milliseconds=_milliseconds(began))
-        found = tail.of({article_id}, 1)
-    took: dict[str, int] = {}
-    if found:
-        took["log"] = max(0, round((found[0].written - began_at) * 1000))
-        drill.report(texts.POST_IN_THE_LOG, record=found[0], milliseconds=took["log"])
-        took |= _wait_for_readers(drill, found[0], began)
-    called = request_id in log.new_text()  # A service that is called writes the id of the request to its log.
-    opened = any(has_open(drill.pid_of(name), drill.layout.data / "article") for name in (READER, f"{READER} worker"))
-    answer = way_of_learning(called=called, reads_database=opened, has_read_event=READER in took)
-    return Outcome(answer, answer == READ_EVENT, {f"{name}_ms": milliseconds for name, milliseconds in took.items()})
+        records = tail.of({article_id}, 1)
+    delays: dict[str, int] = {}  # Milliseconds until the record was sent to Kafka ("log"), and until each group committed it.
+    if records:
+        delays["log"] = max(0, round((records[0].written - began_at) * 1000))
+        drill.report(texts.POST_IN_THE_LOG, record=records[0], milliseconds=delays["log"])
+        delays |= _wait_for_readers(drill, records[0], began)
+    was_called = request_id in log.new_text()  # A service that is called writes the id of the request to its log.
+    has_database_open = any(has_open(drill.pid_of(name), drill.layout.data / "article") for name in (READER, f"{READER} worker"))
+    answer = way_of_learning(called=was_called, reads_database=has_database_open, has_read_event=READER in delays)
+    return Outcome(answer, answer == READ_EVENT, {f"{name}_ms": milliseconds for name, milliseconds in delays.items()})
 
 
 def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool) -> int:
@@ -59,19 +59,18 @@ def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool)
 
 def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, int]:
     """Return the milliseconds until each group has committed the record. Groups that time out are left out."""
-    took: dict[str, int] = {}
+    delays: dict[str, int] = {}
     for _ in attempts(SHORT_SECONDS, poll_seconds=0):
         for group in drill.view.readers_of(record.place, record.offset):
-            if group not in took:
-                took[group] = _milliseconds(began)
-                drill.report(texts.GROUP_HAS_READ, group=group, milliseconds=took[group])
-        if len(took) >= len(GROUPS):
+            if group not in delays:
+                delays[group] = _milliseconds(began)
+                drill.report(texts.GROUP_HAS_READ, group=group, milliseconds=delays[group])
+        if len(delays) >= len(GROUPS):
             break
-    return took
+    return delays
 
 
 def has_open(pid: int, directory: Path) -> bool:
-    """Return whether the process has a file of this directory open."""
     for link in Path(f"/proc/{pid}/fd").glob("*"):
         try:
             if Path(os.readlink(link)).is_relative_to(directory):
@@ -97,14 +96,14 @@ def one_comment(drill: Drill) -> Outcome:
         drill.linger()
         people.board.create_comment(article_id, TITLE, people.ids[0])
         drill.report(texts.COMMENT_TAKEN)
-        tail.of({article_id}, 2)
+        tail.of({article_id}, 2)  # The post's record and the comment's.
         tail.read(SETTLE_SECONDS)
-    found = tail.of({article_id})[1:]  # The first record is the post's own creation.
-    for record in found:
+    records = tail.of({article_id})[1:]  # The first record is the post's own creation.
+    for record in records:
         drill.report(texts.RECORD, record=record, type=record.event["type"])
     drill.linger()
-    answer = grown({record.topic for record in found})
-    counts = Counter(record.topic for record in found)
+    answer = grown({record.topic for record in records})
+    counts = Counter(record.topic for record in records)
     return Outcome(answer, answer == COMMENT_TOPIC_GROWS, {topic: counts[topic] for topic in (TOPIC, COMMENT_TOPIC)})
 
 
@@ -139,15 +138,15 @@ def six_posts(drill: Drill) -> Outcome:
 
 
 def placement(posts: Collection[str], records: Sequence[Record]) -> int:
-    places = {key: {record.partition for record in records if record.key == key} for key in posts}
-    if not all(places.values()):
+    by_post = {key: {record.partition for record in records if record.key == key} for key in posts}
+    if not all(by_post.values()):
         raise CliError(f"not all posts reached {TOPIC}; look at the log of the article worker")
-    if any(len(partitions) > 1 for partitions in places.values()):
+    if any(len(partitions) > 1 for partitions in by_post.values()):
         return COPIED
-    return SPREAD if len(set.union(*places.values())) > 1 else INTO_ONE
+    return SPREAD if len(set.union(*by_post.values())) > 1 else INTO_ONE
 
 
-ALL_IN_ORDER, IN_ORDER_PER_POST, NO_ORDER = range(3)
+ALL_IN_ORDER, IN_ORDER_PER_POST, NO_ORDER = range(3)  # How far a consumer reads likes in the order of their writing.
 Like = tuple[str, int]  # The post's id, and its number of likes after this one.
 
 
@@ -161,14 +160,14 @@ def likes_in_turn(drill: Drill) -> Outcome:
             for article_id in posts:
                 people.board.like(article_id, liker, liked=True)
         drill.report(texts.LIKES_TAKEN, count=LIKERS * len(posts))
-        tail.of(posts, len(posts) * (1 + LIKERS))
-    written = [(article_id, number) for number in range(1, LIKERS + 1) for article_id in posts]
-    # A second consumer starts when all likes are in the log.
-    with drill.tail_from(starts) as again:
-        read = [(record.key, int(record.event["data"]["like_count"])) for record in again.of(posts, len(written))]
-    names = dict(zip(posts, "AB", strict=True))
-    answer = order_of(written, read)
-    orders = {"order_written": written, "order": read}
+        tail.of(posts, len(posts) * (1 + LIKERS))  # Each post has a record for its creation, and one for each like.
+    likes_written = [(article_id, number) for number in range(1, LIKERS + 1) for article_id in posts]
+    # A second consumer reads the complete log, because the first one gets each like as it arrives and so shows the write order.
+    with drill.tail_from(starts) as reader:
+        likes_read = [(record.key, int(record.event["data"]["like_count"])) for record in reader.of(posts, len(likes_written))]
+    names = dict(zip(posts, "AB", strict=True))  # The report writes "A1 B1 A2": the post, and the number of its like.
+    answer = order_of(likes_written, likes_read)
+    orders = {"order_written": likes_written, "order": likes_read}
     facts = {name: " ".join(f"{names[key]}{number}" for key, number in likes) for name, likes in orders.items()}
     # Total order may happen by chance, so only disorder within one post's partition contradicts the lesson.
     return Outcome(answer, answer != NO_ORDER, facts)
@@ -176,11 +175,11 @@ def likes_in_turn(drill: Drill) -> Outcome:
 
 def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, str]:
     """Write posts until two are in different partitions, and return their ids."""
-    first = tail.of({post()}, 1)
+    first_records = tail.of({post()}, 1)
     for _ in range(ROUNDS_MAX):
-        other = tail.of({post()}, 1)
-        if first and other and first[0].partition != other[0].partition:
-            return first[0].key, other[0].key
+        next_records = tail.of({post()}, 1)
+        if first_records and next_records and first_records[0].partition != next_records[0].partition:
+            return first_records[0].key, next_records[0].key
     raise CliError(f"{ROUNDS_MAX} posts are in one partition, or did not reach {TOPIC}")
 
 
@@ -189,8 +188,12 @@ def order_of(written: Sequence[Like], read: Sequence[Like]) -> int:
         raise CliError(f"{len(written)} likes were written, and {len(read)} read")
     if written == read:
         return ALL_IN_ORDER
-    per_post = all([like for like in read if like[0] == key] == [like for like in written if like[0] == key] for key, _ in read)
-    return IN_ORDER_PER_POST if per_post else NO_ORDER
+    is_ordered_per_post = all(_likes_of(post_id, read) == _likes_of(post_id, written) for post_id, _ in read)
+    return IN_ORDER_PER_POST if is_ordered_per_post else NO_ORDER
+
+
+def _likes_of(post_id: str, likes: Sequence[Like]) -> list[int]:
+    return [number for key, number in likes if key == post_id]
 
 
 OFFSET_IS_FREE, RECORD_STAYS, RECORDS_MOVE_UP = range(3)  # What becomes of a deleted post's first record and its offset.
@@ -202,17 +205,17 @@ def deleted_post(drill: Drill) -> Outcome:
     with drill.tail(TOPIC) as tail:
         article_id = people.post()
         people.board.update_article(article_id, {"content": TITLE}, people.ids[0])
-        before = tail.of({article_id}, 2)
+        early_records = tail.of({article_id}, 2)
         people.board.delete_article(article_id, people.ids[0])
-        written = tail.of({article_id}, 3)
-    for record in written:
+        records = tail.of({article_id}, 3)
+    for record in records:
         drill.report(texts.RECORD, record=record, type=record.event["type"])
-    if len(before) < 2 or len(written) < 3:
+    if len(early_records) < 2 or len(records) < 3:
         raise CliError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
-    created, changed, deleted = written
-    with drill.tail_from({created.place: created.offset}) as again:
-        now = again.of({article_id}, 3)
-    answer = after_deletion(created, changed, now)
+    created, changed, deleted = records
+    with drill.tail_from({created.place: created.offset}) as second_tail:
+        reread_records = second_tail.of({article_id}, 3)
+    answer = after_deletion(created, changed, reread_records)
     if answer == RECORD_STAYS:
         drill.report(texts.STILL_THERE, record=created)
     facts = {"created_at": created.offset, "changed_at": changed.offset, "deleted_at": deleted.offset}
@@ -220,7 +223,7 @@ def deleted_post(drill: Drill) -> Outcome:
 
 
 def after_deletion(created: Record, changed: Record, now: Sequence[Record]) -> int:
-    """`now` has the post's records as they are read after the deletion."""
+    """Choose the answer from what is at the offset of `created` after the deletion. `now` has the post's records, read again."""
     at_offset = next((record.value for record in now if record.offset == created.offset), None)
     if at_offset == created.value:
         return RECORD_STAYS

@@ -19,8 +19,6 @@ PROBLEM_CHARACTERS_MAX = 2000
 
 @dataclass(frozen=True)
 class Run:
-    """One run of a drill, with the fields of its JSON report."""
-
     id: str
     name: str
     by: str  # The account that started it on a web page, or empty if it was started in a shell.

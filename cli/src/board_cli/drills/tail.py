@@ -76,11 +76,11 @@ class Tail:
     def of(self, keys: Collection[str], count: int = 0, timeout_seconds: float = TIMEOUT_SECONDS) -> list[Record]:
         """Wait for `count` records with these keys, and return all found so far. Page views, which anyone causes, are skipped."""
 
-        def found() -> list[Record]:
+        def matches() -> list[Record]:
             return [record for record in self.records if record.key in keys and record.event["type"] != VIEWED]
 
-        self._poll_until(lambda: len(found()) >= count, timeout_seconds)
-        return found()
+        self._poll_until(lambda: len(matches()) >= count, timeout_seconds)
+        return matches()
 
     def _poll_until(self, predicate: Callable[[], bool], seconds: float) -> bool:
         deadline = time.monotonic() + seconds

@@ -1,8 +1,8 @@
 """The drill (failure experiment) that kills a Celery worker in the middle of a task, and watches another one take over.
 
 The quiz question is whether the task is lost, continued or begun again. The result is `Outcome(index of the answer, whether the
-lesson's statement holds, measurements)`. The drill has its own workers (`task_worker`) and queue (a Kafka share group), so that
-no real user's mail or export is sent twice.
+lesson's statement holds, measurements)`. The drill has its own workers (`task_worker`) and queue, so that no real user's mail
+or export is sent twice. The queue is a Kafka share group (KIP-932), which redelivers a record that is not acknowledged.
 """
 
 import queue
@@ -43,7 +43,8 @@ class Step:
 
 
 def task_is_interrupted(drill: Drill) -> Outcome:
-    url, path = f"tinykraft://{drill.layout.bootstrap_servers}/{PLAYGROUND}", drill.layout.client_file()
+    url = f"tinykraft://{drill.layout.bootstrap_servers}/{PLAYGROUND}"  # Celery's broker URL, with the prefix of the topics.
+    path = drill.layout.client_file()  # Kafka's client properties.
     try:
         with closing(Brokers(Options.parse(url, {"priorities": False, "client_file": path or None}))) as brokers:
             tasks = Queue(brokers, TASKS_QUEUE)
@@ -55,39 +56,42 @@ def task_is_interrupted(drill: Drill) -> Outcome:
 
 
 def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
+    """Start two workers, send one task, kill the worker that runs it at KILLED_IN_STEP, and follow the remaining steps."""
     from board_cli.drills import task_worker  # noqa: PLC0415 - no other drill needs Celery
 
     steps: queue.SimpleQueue[Step] = queue.SimpleQueue()
-    token, earlier = uuid.uuid4().hex, _members(drill.view.snapshot())
+    token = uuid.uuid4().hex  # Marks the output lines of this run's task.
+    old_members = _members(drill.view.snapshot())  # Dead workers of a previous run may still be members, and must not be counted.
     command = (sys.executable, "-P", "-m", task_worker.__name__, url, path)
     with ExitStack() as stack:
         drill.report(texts.WORKERS_START, queue=TASKS)
         workers = {name: stack.enter_context(_worker(command, name, token, steps)) for name in WORKERS}
         drill.view.watch(
-            lambda snapshot: len(_members(snapshot) - earlier) >= len(WORKERS), BACK_SECONDS, "both workers have joined"
+            lambda snapshot: len(_members(snapshot) - old_members) >= len(WORKERS), BACK_SECONDS, "both workers have joined"
         )
         task_worker.send(url, path, token)
         drill.report(texts.TASK_SENT, steps=task_worker.STEPS)
-        seen = _follow(drill, steps, KILLED_IN_STEP)
-        if not seen:
+        seen_steps = _follow(drill, steps, KILLED_IN_STEP)
+        if not seen_steps:
             raise CliError(f"no worker began the task within {SHORT_SECONDS:.0f} s")
-        victim = seen[0].worker
+        victim = seen_steps[0].worker
         drill.report(texts.KILL, name=victim, pid=workers[victim].pid)
         killed_at = time.monotonic()
         workers[victim].kill()
-        seen += _follow(drill, steps, task_worker.STEPS)
-        return judge(seen, victim, killed_at, last=task_worker.STEPS, left=_left(tasks))
+        seen_steps += _follow(drill, steps, task_worker.STEPS)
+        return judge(seen_steps, victim, killed_at, last=task_worker.STEPS, left=_tasks_left(tasks))
 
 
 def judge(seen: Sequence[Step], victim: str, killed_at: float, *, last: int, left: int) -> Outcome:
     """Build the outcome. `victim` is the killed worker, `last` the task's last step, `left` the tasks still queued at the end."""
-    before, after = [step for step in seen if step.worker == victim], [step for step in seen if step.worker != victim]
-    facts: Facts = {"steps_before": _listed(before), "steps_after": _listed(after)}
-    if not after:
+    first_try = [step for step in seen if step.worker == victim]
+    retry = [step for step in seen if step.worker != victim]
+    facts: Facts = {"steps_before": _step_numbers(first_try), "steps_after": _step_numbers(retry)}
+    if not retry:  # No worker took over. The task counts as lost only if it is not in the queue either.
         return Outcome(None if left else LOST, holds=False, facts=facts | {"tasks_left": left})
-    facts |= {"takeover_ms": round((after[0].at - killed_at) * 1000), "deliveries": after[0].deliveries, "tasks_left": left}
-    answer = BEGUN_AGAIN if after[0].number == 1 else CONTINUED
-    return Outcome(answer, answer == BEGUN_AGAIN and after[-1].number == last and not left, facts)
+    facts |= {"takeover_ms": round((retry[0].at - killed_at) * 1000), "deliveries": retry[0].deliveries, "tasks_left": left}
+    answer = BEGUN_AGAIN if retry[0].number == 1 else CONTINUED
+    return Outcome(answer, answer == BEGUN_AGAIN and retry[-1].number == last and not left, facts)
 
 
 @contextmanager
@@ -96,8 +100,9 @@ def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQ
 
     def listen() -> None:
         for line in process.stdout or ():
-            if line.startswith(token):  # A line is "TOKEN STEP DELIVERY_COUNT".
-                steps.put(Step(name, int(line.split()[1]), int(line.split()[2]), time.monotonic()))
+            if line.startswith(token):
+                _token, number, deliveries, *_ = line.split()
+                steps.put(Step(name, int(number), int(deliveries), time.monotonic()))
 
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         listener = threading.Thread(target=listen, daemon=True)
@@ -128,14 +133,14 @@ def _follow(drill: Drill, steps: "queue.SimpleQueue[Step]", until: int) -> list[
     return seen
 
 
-def _left(tasks: Queue) -> int:
+def _tasks_left(tasks: Queue) -> int:
     """Return how many tasks remain in the queue. This waits, because the acknowledgement comes after the last step."""
     for _ in attempts(SHORT_SECONDS, POLL_SECONDS):
         counts = tasks.counts()
-        if not (left := counts.waiting + counts.held):
+        if not (left := counts.waiting + counts.held):  # `held`: delivered, but not acknowledged yet.
             break
     return left
 
 
-def _listed(steps: Sequence[Step]) -> str:
+def _step_numbers(steps: Sequence[Step]) -> str:
     return " ".join(str(step.number) for step in steps) or "–"

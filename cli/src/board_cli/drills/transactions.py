@@ -22,7 +22,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 PLAIN = "x"  # The value of the record that is written without a transaction.
-ALL_SIX, EACH_ONCE, NONE = range(3)  # Indexes of the answers in `board_lessons.drills`.
+ALL_SIX, EACH_ONCE, NONE = range(3)  # Indexes of the answers in `board_lessons.drills`. ALL_SIX: the orders of both workers.
 
 
 @dataclass(frozen=True)
@@ -36,22 +36,25 @@ class Seen:
 
 
 def worker_dies(drill: Drill) -> Outcome:
-    servers, orders = drill.layout.bootstrap_servers, " ".join(worker.ORDERS)
+    """Read the partition while the transaction is open, after its abort, and after the successor's commit."""
+    servers = drill.layout.bootstrap_servers
     topic = playground.ensure_orders(servers)
     place = topic, 0
-    with _nothing_left_open(servers):
-        first = _write_and_die(drill, topic)
+    with _abort_on_error(servers):
+        first_offset = _write_and_die(drill, topic)
+        # The open transaction also hides this later, non-transactional record from read_committed consumers.
         if Writer(servers, topic).write(PLAIN.encode()) is None:
             raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
         drill.report(texts.PLAIN_WRITTEN, value=PLAIN)
-        while_open = _see(drill, place, first, end=first + len(worker.ORDERS) + 1)
+        while_open = _observe(drill, place, first_offset, end=first_offset + len(worker.ORDERS) + 1)  # Plus PLAIN.
         drill.report(texts.WORKER_REPLACED)
         successor = worker.take_over(servers)  # Fences the dead worker, which aborts its transaction.
-        _see(drill, place, first, end=while_open.end + 1)  # The abort marker takes one offset.
-        again = worker.write_orders(successor, topic)
+        _observe(drill, place, first_offset, end=while_open.end + 1)  # The abort marker takes one offset.
+        retry_offset = worker.write_orders(successor, topic)
         successor.commit_transaction(worker.TIMEOUT_SECONDS)
-    drill.report(texts.ORDERS_COMMITTED, orders=orders)
-    return judge(first, while_open, _see(drill, place, first, end=again + len(worker.ORDERS) + 1))
+    drill.report(texts.ORDERS_COMMITTED, orders=" ".join(worker.ORDERS))
+    in_the_end = _observe(drill, place, first_offset, end=retry_offset + len(worker.ORDERS) + 1)  # Plus the commit marker.
+    return judge(first_offset, while_open, in_the_end)
 
 
 def judge(first: int, while_open: Seen, in_the_end: Seen) -> Outcome:
@@ -72,12 +75,11 @@ def judge(first: int, while_open: Seen, in_the_end: Seen) -> Outcome:
 
 
 @contextmanager
-def _nothing_left_open(bootstrap_servers: str) -> Iterator[None]:
+def _abort_on_error(bootstrap_servers: str) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        # A failure of this cleanup must not hide the original error.
-        with suppress(KafkaException):
+        with suppress(KafkaException):  # A failure of this cleanup must not hide the original error.
             worker.take_over(bootstrap_servers)
         raise
 
@@ -98,19 +100,19 @@ def _write_and_die(drill: Drill, topic: str) -> int:
     return int(line)
 
 
-def _see(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
-    """Wait until the log has reached `end`, and read it. Transaction markers are written after the producer's response."""
+def _observe(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
+    """Wait until the log has reached `end`, because markers are written asynchronously. Then read it with both isolations."""
 
     def has_reached(snapshot: Cluster) -> bool:
-        found = snapshot.partitions.get(place)
-        return found is not None and found.last_stable is not None and (found.log_end or 0) >= end
+        partition = snapshot.partitions.get(place)
+        return partition is not None and partition.last_stable is not None and (partition.log_end or 0) >= end
 
-    found = drill.view.watch(has_reached, SHORT_SECONDS, f"{place[0]} has reached offset {end}").partitions[place]
-    assert found.last_stable is not None and found.log_end is not None
-    drill.report(texts.STABLE, stable=found.last_stable, end=found.log_end)
+    partition = drill.view.watch(has_reached, SHORT_SECONDS, f"{place[0]} has reached offset {end}").partitions[place]
+    assert partition.last_stable is not None and partition.log_end is not None
+    drill.report(texts.STABLE, stable=partition.last_stable, end=partition.log_end)
     uncommitted, committed = (_read(drill, place, first, isolation) for isolation in ("read_uncommitted", "read_committed"))
-    drill.linger()
-    return Seen(found.last_stable, found.log_end, uncommitted, committed)
+    drill.linger()  # Pauses if a user follows the drill on a web page.
+    return Seen(partition.last_stable, partition.log_end, uncommitted, committed)
 
 
 def _read(drill: Drill, place: Place, first: int, isolation: str) -> tuple[str, ...]:

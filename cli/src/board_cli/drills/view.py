@@ -18,15 +18,13 @@ from board_cli.services import GROUPS, TOPICS
 from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.1
-SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
+SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})  # The topics that a snapshot keeps.
 KNOWN_SECONDS = 20.0  # How long to wait for a snapshot that has a requested offset or lag.
 Place = tuple[str, int]  # A topic and a partition number.
 T = TypeVar("T")
 
 
 class ClusterView:
-    """Polls the board's topics, and reports what has changed."""
-
     def __init__(self, bootstrap_servers: str, report: Callable[..., None], topic: str) -> None:
         """`report` takes a text and its values. To keep the output short, leader changes are reported only for `topic`."""
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
@@ -44,50 +42,50 @@ class ClusterView:
 
     def _snapshot_of(self, servers: str) -> Cluster:
         try:
-            found = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
+            snapshot = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
         except NoResponse:
             return Cluster()
-        shown = {key: partition for key, partition in found.partitions.items() if partition.topic in SHOWN}
-        return replace(found, partitions=shown)
+        partitions = {key: partition for key, partition in snapshot.partitions.items() if partition.topic in SHOWN}
+        return replace(snapshot, partitions=partitions)
 
     def report_changes(self) -> Cluster:
-        """Take a snapshot, and report how it differs from the last one."""
-        now, silent = self.snapshot(), self._silent
-        self._silent = not now.brokers
-        if self._silent != silent:
+        snapshot = self.snapshot()
+        was_silent = self._silent
+        self._silent = not snapshot.brokers
+        if self._silent != was_silent:
             self._report(texts.SILENT if self._silent else texts.ANSWERED)
         if not self._silent:
-            # While there is no controller, the last known one is compared with the next one.
-            quorum = now.quorum or (self._last.quorum if self._last is not None else None)
-            known = replace(now, quorum=quorum)
+            # A snapshot during an election has no quorum. Keep the last one, so that the new controller is seen as a change.
+            quorum = snapshot.quorum or (self._last.quorum if self._last is not None else None)
+            baseline = replace(snapshot, quorum=quorum)
             if self._last is not None:
-                self._report_all(changes(self._last, known))
-            self._last = known
-        return now
+                self._report_all(changes(self._last, baseline))
+            self._last = baseline
+        return snapshot
 
     def skip_changes(self) -> None:
         """Forget the last snapshot, so that a newly added broker is not reported as a broker that has recovered."""
         self._last = None
 
-    def _report_all(self, found: Sequence[Change]) -> None:
+    def _report_all(self, new_changes: Sequence[Change]) -> None:
+        """Report the changes, with one line per pair of old and new leader, and one per broker that left or joined ISRs."""
         leaders: dict[tuple[int | None, int | None], list[str]] = defaultdict(list)
-        left: Counter[int] = Counter()
-        joined: Counter[int] = Counter()
-        for change in found:
+        isr_exits: Counter[int] = Counter()
+        isr_entries: Counter[int] = Counter()
+        for change in new_changes:
             if isinstance(change, BrokerStopped | BrokerStarted):
-                self._report(
-                    texts.BROKER_STOPPED if isinstance(change, BrokerStopped) else texts.BROKER_STARTED, broker=change.node_id
-                )
+                text = texts.BROKER_STOPPED if isinstance(change, BrokerStopped) else texts.BROKER_STARTED
+                self._report(text, broker=change.node_id)
             elif isinstance(change, ControllerChanged):
                 self._report(texts.CONTROLLER_CHANGED, before=change.before, after=change.after, epoch=change.epoch_after)
             elif isinstance(change, LeaderChanged) and change.topic == self._topic:
                 leaders[change.before, change.after].append(f"{change.topic}-{change.partition}")
             elif isinstance(change, IsrChanged):
-                left.update(change.left)
-                joined.update(change.joined)
+                isr_exits.update(change.left)
+                isr_entries.update(change.joined)
         for (before, after), partitions in leaders.items():
             self._report(texts.LEADER_CHANGED, partitions=", ".join(partitions), before=before or "–", after=after or "–")
-        for text, brokers in ((texts.LEFT_ISR, left), (texts.JOINED_ISR, joined)):
+        for text, brokers in ((texts.LEFT_ISR, isr_exits), (texts.JOINED_ISR, isr_entries)):
             for broker, count in sorted(brokers.items()):
                 self._report(text, broker=broker, count=count)
 
@@ -100,10 +98,10 @@ class ClusterView:
 
     def watch(self, until: Callable[[Cluster], bool], timeout_seconds: float, what: str) -> Cluster:
         """Report every change until a snapshot satisfies the condition, and return it. Raises CliError if none does in time."""
-        found = self.poll_until(until, timeout_seconds)
-        if found is None:
+        snapshot = self.poll_until(until, timeout_seconds)
+        if snapshot is None:
             raise CliError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
-        return found
+        return snapshot
 
     def ends(self, *topics: str) -> dict[Place, int]:
         return self._wait_for_value(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
@@ -124,20 +122,20 @@ class ClusterView:
     def _wait_for_value(self, find: Callable[[Cluster], T | None], what: str) -> T:
         """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
         for _ in attempts(KNOWN_SECONDS, POLL_SECONDS):
-            if (found := find(self.snapshot())) is not None:
-                return found
+            if (value := find(self.snapshot())) is not None:
+                return value
         raise CliError(f"{what} cannot be read; see {PROGRAM} status")
 
     def watch_lag(self, timeout_seconds: float) -> None:
         """Report the lag until the groups have read the records that exist now. On a busy board the total lag is never 0."""
         ends = self.ends(*TOPICS)
-        shown: int | None = None
+        reported_lag: int | None = None
         for _ in attempts(timeout_seconds, POLL_SECONDS):
             if (lag := _lag_until(ends, self.snapshot())) == 0:
                 return
-            if lag is not None and lag != shown:
+            if lag is not None and lag != reported_lag:
                 self._report(texts.LAG, lag=lag)
-                shown = lag
+                reported_lag = lag
         raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
 
 
@@ -148,7 +146,7 @@ def has_left_isr(snapshot: Cluster, broker_id: int) -> bool:
 
 
 def lag_of(snapshot: Cluster, *groups: str) -> int | None:
-    """Return how many records these groups have not read, or None if that is unknown."""
+    """Return these groups' unread records, or None if unknown. A partition without a committed offset counts in full."""
     if not snapshot.lag_is_known or not set(groups) <= snapshot.groups.keys():
         return None
     positions = [position for name in groups for position in snapshot.groups[name].positions]
@@ -169,6 +167,6 @@ def _committed(snapshot: Cluster, group: str) -> dict[Place, int]:
 
 
 def _ends(snapshot: Cluster, topics: Sequence[str]) -> dict[Place, int] | None:
-    found = {key: partition.log_end for key, partition in snapshot.partitions.items() if partition.topic in topics}
-    known = {key: end for key, end in found.items() if end is not None}
-    return known if known and len(known) == len(found) else None
+    ends = {key: partition.log_end for key, partition in snapshot.partitions.items() if partition.topic in topics}
+    known_ends = {key: end for key, end in ends.items() if end is not None}
+    return known_ends if known_ends and len(known_ends) == len(ends) else None

@@ -25,19 +25,19 @@ def setup(layout: Layout, options: argparse.Namespace) -> None:
     for service in SERVICES.values():
         if service.database:
             say(f"migrating {service.name}")
-            # The migration of a large table takes as long as it needs.
+            # There is no timeout, because migrating a large table can take very long.
             command, directory = layout.manage("migrate", "--no-input"), layout.service_directory(service)
             if subprocess.run(command, cwd=directory, env=layout.service_env(service), check=False).returncode != 0:
                 raise CliError(f"the database of {service.name} was not migrated; the cause is above")
     if options.brokers:
-        brokers.wait_until_alive(layout, BROKERS)
+        brokers.wait_until_alive(layout, BROKERS)  # Three brokers are enough for the topics' replicas, even if more will come.
     _create_topics(layout, options)
 
 
 def before_upgrade(layout: Layout, options: argparse.Namespace) -> None:
     """Move the replicas off the brokers that the upgrade will stop. If this step fails, Helm changes nothing."""
     check_restore_finished(layout)
-    # Only under Helm does this step get VALKEY_URL. With kubectl its Secret may not exist yet, so only `setup` checks Valkey.
+    # Manifests applied with kubectl give this step no VALKEY_URL, as its Secret may not exist yet. `setup` then checks Valkey.
     if "VALKEY_URL" in os.environ:
         _check_external_valkey(layout)
     if options.brokers:
@@ -54,13 +54,13 @@ def after_upgrade(layout: Layout, options: argparse.Namespace) -> None:
     _create_topics(layout, options)
     if layout.republish_marker.exists():  # A restore leaves this file.
         wait_for_services(layout)
-        repair(layout, say)
+        repair(layout, say)  # Sends the databases' content to Kafka again, and rebuilds the read models (projections).
         layout.republish_marker.unlink()
 
 
 def _check_external_valkey(layout: Layout) -> None:
     """Check an external Valkey's settings. The chart's own Valkey is skipped: it is set up correctly, and may be starting."""
-    service = SERVICES["article"]
+    service = SERVICES["article"]  # Any service would do, because all use the same Valkey.
     env = layout.service_env(service)
     if env["VALKEY_URL"].endswith(f"@{helm_release()}-valkey:6379/0"):
         return
@@ -70,8 +70,9 @@ def _check_external_valkey(layout: Layout) -> None:
 
 def _create_topics(layout: Layout, options: argparse.Namespace) -> None:
     servers = layout.bootstrap_servers
-    # The lambda never cancels. Only an external cluster may lack share groups, and then needs plain topics for the job queues.
-    prepare.create_topics(servers, lambda: None, say, [] if options.brokers else queues.classic_topics(servers))
+    # Celery's job queues use share groups (KIP-932). Only an external cluster may lack those, and then gets plain topics instead.
+    classic_queues = [] if options.brokers else queues.classic_topics(servers)
+    prepare.create_topics(servers, lambda: None, say, classic_queues)  # The lambda is a cancellation hook that is not needed.
     say("the topics exist")
 
 

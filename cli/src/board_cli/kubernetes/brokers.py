@@ -25,29 +25,30 @@ def wait_until_alive(layout: Layout, count: int) -> None:
 def empty_surplus(layout: Layout, count: int, throttle: int | None) -> None:
     """Before scaling down, move all replicas to the first `count` brokers. `throttle` limits copying, in bytes per second."""
     cluster = RunningCluster(layout, say, throttle)
-    found = cluster.snapshot()
-    # If pod `count` does not exist, the upgrade stops no broker. It may then go on with the cluster down, which it may repair.
-    if not found.brokers and _has_pod(count):
+    snapshot = cluster.snapshot()
+    # Ids begin at 0, so broker `count` is the first to leave. If none leaves, allow the upgrade: it may repair a dead cluster.
+    if not snapshot.brokers and _has_pod(count):
         raise CliError(f"no broker answers, so broker {count} cannot be emptied; keep kafka.replicas until the cluster is back")
-    # Without the cordons, the replicas of one leaving broker would move to another.
-    _change_cordons(cluster, [broker_id for broker_id in found.unfenced if broker_id >= count], CORDON)
-    for broker_id in sorted(found.brokers):
+    # Cordon all leaving brokers first, or the replicas of one leaving broker could move to another leaving one.
+    _change_cordons(cluster, [broker_id for broker_id in snapshot.unfenced if broker_id >= count], CORDON)
+    for broker_id in sorted(snapshot.brokers):
         if broker_id >= count:
             cluster.move_replicas("decommission", str(broker_id))
 
 
 def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
     """Unregister the brokers that were stopped, and give new ones their share of the replicas."""
-    cluster, wanted = RunningCluster(layout, say, throttle), tuple(range(count))
-    found = Cluster()
+    cluster = RunningCluster(layout, say, throttle)
+    wanted_ids = tuple(range(count))
+    snapshot = Cluster()
 
     def is_scaled() -> bool:
-        nonlocal found
-        found = cluster.snapshot()
-        return found.alive == found.unfenced == wanted
+        nonlocal snapshot
+        snapshot = cluster.snapshot()
+        return snapshot.alive == snapshot.unfenced == wanted_ids  # `alive` brokers are unfenced and also respond.
 
     wait_for(f"exactly the brokers 0 to {count - 1}", is_scaled)
-    for broker_id in sorted(found.brokers.keys() - wanted):
+    for broker_id in sorted(snapshot.brokers.keys() - wanted_ids):
         cluster.move_replicas("decommission", str(broker_id))  # This unregisters a broker that is empty and stopped.
     # With only the minimum of BROKERS (3) brokers, each has a replica of every partition, so there is nothing to balance.
     if count > BROKERS:

@@ -4,7 +4,7 @@
 requests on its standard input, which is a socket. With `--settings` it also loads that Django project's apps.
 
 It has one thread and no other connection, so a forked process is like a new Python that has imported the same modules. That
-process becomes a child of the supervisor, with its own session, and outlives this server. This works only on Linux.
+process becomes a child of the supervisor (`./board up`), with its own session, and outlives this server. This needs Linux.
 """
 
 import contextlib
@@ -25,8 +25,8 @@ from typing import Any
 from board_cli.processes.parenthood import die_with_parent
 
 PROGRAM = ("-P", "-m", "board_cli.processes.fork_server")
-# The REST framework imports these if they are installed, for PostgreSQL's own model fields and a test client.
-# No service uses either, and with psycopg they take about 10 MB.
+# `preload` hides these modules. The REST framework imports them if it can, for PostgreSQL's model fields and a test client,
+# but no service uses either, and with psycopg they take about 10 MB.
 UNUSED_EXTRAS = ("django.contrib.postgres", "requests")
 REQUEST_BYTES_MAX = 128 * 1024
 ADOPTION_POLL_SECONDS = 0.001
@@ -53,15 +53,16 @@ def preload(arguments: list[str]) -> None:
         os.environ["DJANGO_SETTINGS_MODULE"], arguments = arguments[1], arguments[2:]
         importlib.import_module("django").setup()
         importlib.import_module("django.db").connections.close_all()
-    # redis-py imports OpenTelemetry if it is installed, which only a board that sends traces needs.
-    unused = UNUSED_EXTRAS if any(name.startswith("opentelemetry") for name in arguments) else (*UNUSED_EXTRAS, "opentelemetry")
+    # redis-py imports OpenTelemetry if it can. Hide that too, unless the arguments name it because the board sends traces.
+    is_traced = any(name.startswith("opentelemetry") for name in arguments)
+    unused_modules = UNUSED_EXTRAS if is_traced else (*UNUSED_EXTRAS, "opentelemetry")
     # A module that is None in sys.modules fails to import. Afterwards a process that needs one can import it as usual.
-    hidden: dict[str, Any] = {name: None for name in unused if name not in sys.modules}
-    sys.modules.update(hidden)
-    for name in filter(str.strip, arguments):
+    hidden_modules: dict[str, Any] = {name: None for name in unused_modules if name not in sys.modules}
+    sys.modules.update(hidden_modules)
+    for name in filter(str.strip, arguments):  # Skips the blank argument that reserves room for `_show_as`.
         with contextlib.suppress(ImportError):
             importlib.import_module(name)
-    for name in hidden:
+    for name in hidden_modules:
         del sys.modules[name]
     if threading.active_count() > 1:
         sys.stderr.write("an import has started a thread, which a copy would lack\n")
@@ -77,12 +78,13 @@ def serve(requests: socket.socket) -> ForkRequest | None:
         text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 3)  # Three descriptors: stdin, output and reply.
         if not text:
             return None
-        request, (stdin, output, reply) = ForkRequest(**json.loads(text)), descriptors
+        request = ForkRequest(**json.loads(text))
+        stdin, output, reply = descriptors
         if _fork_orphan():  # True only in the new process.
             os.setsid()
-            die_with_parent(supervisor)()
+            die_with_parent(supervisor)()  # Builds a `preexec_fn`, and runs it at once.
             _become(request, stdin, output)
-            # Fails if the supervisor has given up waiting, and has started the process in another way.
+            # If the supervisor has timed out and started the process otherwise, this write fails, which ends the duplicate.
             os.write(reply, str(os.getpid()).encode())
             os.close(reply)
             return request
@@ -92,13 +94,13 @@ def serve(requests: socket.socket) -> ForkRequest | None:
 
 def _fork_orphan() -> bool:
     """Fork twice, and exit the intermediate process. Return True in the grandchild, once the supervisor has adopted it."""
-    if middle := os.fork():
-        os.waitpid(middle, 0)
+    if middle_pid := os.fork():
+        os.waitpid(middle_pid, 0)
         return False
-    middle = os.getpid()
+    middle_pid = os.getpid()
     if os.fork():
         os._exit(0)
-    while os.getppid() == middle:
+    while os.getppid() == middle_pid:
         time.sleep(ADOPTION_POLL_SECONDS)
     return True
 
@@ -122,11 +124,12 @@ def _show_as(command: list[str]) -> None:
     with contextlib.suppress(OSError, IndexError):
         fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
         start, end = int(fields[ARGUMENTS_START]), int(fields[ARGUMENTS_END])
-        if size := end - start:
+        if size := end - start:  # The arguments are separated by NUL bytes, and cut or padded to fill the old memory exactly.
             ctypes.memmove(start, b"\0".join(map(os.fsencode, command))[: size - 1].ljust(size, b"\0"), size)
 
 
 def main() -> None:
+    """Serve requests. Only a forked process gets past `serve` with a request, and then runs that command's script."""
     command = [sys.executable, *PROGRAM, *sys.argv[1:]]
     while tuple(command[1 : 1 + len(PROGRAM)]) == PROGRAM:  # A forked process may be a fork server itself.
         preload(command[1 + len(PROGRAM) :])

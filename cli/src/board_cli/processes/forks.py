@@ -1,4 +1,4 @@
-"""Manages the supervisor's fork servers, which save memory by forking processes after their imports (ADR 0060).
+"""Manages the fork servers of the supervisor (`./board up`), which save memory by forking after the imports (ADR 0060).
 
 A fork server imports modules once, and its forks share that memory. The main server has the libraries, and runs as long as the
 board. During startup there is also a server for the brokers and, forked from the main server, one for each service; a spec's
@@ -43,17 +43,17 @@ class ForkServer:
         except BaseException:
             self._socket.close()
             raise
-        self.has_worked = False
+        self.has_worked = False  # Whether it has forked a process yet.
 
     def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked:
         """Fork a process that runs the script of `spec`. Raises OSError if the server has died, or does not respond in time."""
         command = spec.command if spec.command[0] == sys.executable else (sys.executable, *spec.command)
         request = json.dumps(asdict(fork_server.ForkRequest(list(command), str(spec.cwd), spec.env))).encode()
-        reading, writing = os.pipe()
-        # The forked process writes its pid into the pipe. `adopting` makes this process its parent (a Linux subreaper).
-        with open(reading, "rb", buffering=0) as reply, parenthood.adopting():
-            with open(writing, "wb"), open(os.devnull, "rb") as nothing:
-                socket.send_fds(self._socket, [request], [nothing.fileno() if stdin is None else stdin, output.fileno(), writing])
+        read_end, write_end = os.pipe()
+        # The forked process writes its pid into the pipe. `adopting` makes the supervisor its parent (a Linux subreaper).
+        with open(read_end, "rb", buffering=0) as reply, parenthood.adopting():
+            with open(write_end, "wb"), open(os.devnull, "rb") as null:  # Closing our write end lets the read see EOF.
+                socket.send_fds(self._socket, [request], [null.fileno() if stdin is None else stdin, output.fileno(), write_end])
             self._wait(reply)
             if not (pid := reply.read()):
                 raise ChildProcessError("it made no copy")
@@ -62,7 +62,7 @@ class ForkServer:
 
     def _wait(self, reply: IO[bytes]) -> None:
         seconds = FORK_SECONDS if self.has_worked else FIRST_FORK_SECONDS
-        # `select` does the sleeping, so that the reply ends the wait at once.
+        # The pause of `wait_until` is 0: `select` sleeps instead, so that the reply ends the wait at once.
         if not wait_until(lambda: select.select([reply], [], [], POLL_SECONDS)[0], seconds, 0, self._check):
             raise TimeoutError(f"no answer within {seconds:g} s")
 
@@ -80,7 +80,7 @@ class Forks:
         self, layout: Layout, check: Callable[[], None], say: Callable[[str], None], modules: tuple[str, ...] = MODULES
     ) -> None:
         self._layout, self._check, self._say, self._modules = layout, check, say, modules
-        self._is_possible = parenthood.can_adopt()
+        self._can_fork = parenthood.can_adopt()
         self._main_server: ForkServer | None = None
         self._startup_servers: dict[tuple[str, ...], ForkServer] = {}  # Keyed by their arguments, which are a spec's `shares`.
 
@@ -92,15 +92,16 @@ class Forks:
 
     def begin(self) -> None:
         """Start the main server, where the platform allows one. Raises OSError if it cannot be started."""
-        if self._is_possible:
+        if self._can_fork:
             self._ensure_main_server()
 
     def prepare(self, specs: Sequence[ProcessSpec]) -> None:
         """Start a fork server for each value of `shares` that several specs have. Raises OSError if one cannot be started."""
-        if not self._is_possible:
+        if not self._can_fork:
             return
         counts = Counter(spec.shares for spec in specs)
-        for shares, spec in {spec.shares: spec for spec in specs if spec.shares and counts[spec.shares] > 1}.items():
+        templates = {spec.shares: spec for spec in specs if spec.shares and counts[spec.shares] > 1}
+        for shares, spec in templates.items():  # The server itself gets no `shares`, so it is not forked from a startup server.
             self._startup_servers[shares] = self._start(replace(spec, shares=()), *shares)
 
     def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked | None:
@@ -108,22 +109,21 @@ class Forks:
         if spec.shares in self._startup_servers:
             try:
                 return self._startup_servers[spec.shares].fork(spec, output, stdin)
-            except OSError:  # The cause may be an invalid setting, which the process will report itself.
+            except OSError:  # Fall back silently: the cause may be an invalid setting, which the process will report itself.
                 self._startup_servers.pop(spec.shares).close()
-        if not (spec.forked and self._is_possible):
+        if not (spec.forked and self._can_fork):
             return None
         try:
             return self._ensure_main_server().fork(spec, output, stdin)
         except OSError as error:
             # A server that never worked is not tried again, because it would only slow down every start.
-            self._is_possible = self._main_server is not None and self._main_server.has_worked
+            self._can_fork = self._main_server is not None and self._main_server.has_worked
             self._end_main_server()
             log = self._layout.log_directory / LOG
             self._say(f"{spec.name} starts without the fork server, and takes more memory: {error}; log: {log}")
             return None
 
     def close_startup_servers(self) -> None:
-        """End the fork servers that are needed only until the board has started."""
         while self._startup_servers:
             self._startup_servers.popitem()[1].close()
 
@@ -145,7 +145,7 @@ class Forks:
             self._main_server = None
 
     def _start(self, template: ProcessSpec, *arguments: str) -> ForkServer:
-        """Start a server with the directory and environment of `template`, forked from the main server if that allows it."""
+        """Start a server with the directory and environment of `template`, forked from the main server if `template.forked`."""
         # A forked process overwrites the command line that `ps` shows in place, so a blank argument reserves room for it.
         room = " " * len(os.fsencode(" ".join(template.command)))
         spec = replace(template, command=(sys.executable, *fork_server.PROGRAM, *arguments, room))

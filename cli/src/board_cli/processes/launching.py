@@ -44,8 +44,7 @@ class Forked:
 
 
 Process = subprocess.Popen[bytes] | Forked
-# The signature of `board_cli.processes.forks.Forks.fork`.
-Fork = Callable[[ProcessSpec, IO[bytes], int | None], Forked | None]
+Fork = Callable[[ProcessSpec, IO[bytes], int | None], Forked | None]  # The signature of `board_cli.processes.forks.Forks.fork`.
 
 
 def launch(spec: ProcessSpec, output: IO[bytes], fork: Fork | None = None, stdin: int | None = None) -> Process:

@@ -35,7 +35,6 @@ def die_with_parent(parent: int | None = None) -> Callable[[], None]:
 
 
 def can_adopt() -> bool:
-    """Return whether `adopting` works on this system."""
     prctl = _prctl()
     return prctl is not None and prctl(PR_SET_CHILD_SUBREAPER, 0) == 0
 

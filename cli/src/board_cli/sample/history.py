@@ -1,6 +1,7 @@
 """Generates the sample data of `board seed`: ten days of posts, comments, likes and views, from a fixed random seed.
 
 The records are for `manage.py import_articles`, `import_comments` and `import_views`. The only I/O is reading the templates.
+A template's `kind` is a board's slug, or what a comment responds to. `chosen` resolves each `{this|that}` in a text at random.
 """
 
 import random
@@ -14,16 +15,18 @@ SEED = 20240101
 POSTS = 400
 DAYS = 10
 TRIES = 60  # A title template has random alternatives, and expanding it this many times finds nearly all its titles.
-CROWDED, CROWD = "lunch", 500  # One post gets a very long thread: the kind of its comment templates, and its number of comments.
+CROWDED, CROWD = "lunch", 500  # The "crowded" post gets a very long thread: the kind of its comment templates, and their number.
 CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # "What did you have for lunch? Leave a note"
 COMMENTS_MEAN, LIKES_MEAN = 3.0, 4.0
-# The range of readers who neither like nor comment, scaled by `fame`; and the share of a post's views on its first day.
-SILENT = (8, 40)
-FIRST_DAY_SHARE = (0.6, 0.9)
+SILENT = (8, 40)  # The range of an average post's number of readers who neither like nor comment.
+FIRST_DAY_SHARE = (0.6, 0.9)  # The range of the share of a post's views that fall on its first day.
 NOTICES = "notice"  # The board on which only staff writes.
 FREE_TALK = "free"  # This board takes the posts of any sample board that does not exist.
 DEPTH_MAX = 5  # The deepest nesting of replies.
 REPLY_SHARE = 0.45
+_COMMENTS_MAX, _COMMENT_TRIES = 60, 12  # The most comments on an ordinary post, and the attempts to find an unused text.
+_RECENT_COMMENTS = 8  # A reply answers one of this number of latest comments.
+_MEAN_DELAY_SECONDS = 4 * 3600  # The mean time from a post to a comment or like.
 # The activity in each hour of a day: low at night, highest at noon and in the evening.
 HOURS = (2, 1, 1, 1, 1, 2, 4, 8, 14, 18, 18, 20, 26, 20, 16, 16, 16, 16, 18, 20, 24, 24, 16, 8)
 EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22  # Snowflake ids, as in the services: milliseconds since 2024 above 22 bits.
@@ -46,7 +49,7 @@ def generate(
 ) -> History:
     """Generate the data. `people`, `staff`: user ids; `boards`: slug -> id; `now`: in the users' time zone."""
     rng = random.Random(SEED)
-    written = History([], [], [])
+    history = History([], [], [])
     times = sorted(_time(rng, now) for _ in range(count))
     for time, (template, title) in zip(times, _titles(rng, count), strict=True):
         article: Record = {
@@ -63,23 +66,23 @@ def generate(
         article["likes"] = [{"user_id": liker, "created_at": _later(time, now, rng).isoformat()} for liker in likers]
         if template.kind == NOTICES:
             article["writer_id"] = staff
-        written.articles.append(article)
+        history.articles.append(article)
         is_crowded = title == CROWDED_TITLE
-        answers = crowd if is_crowded else min(60, int(fame * rng.expovariate(1 / COMMENTS_MEAN)))
+        comment_count = crowd if is_crowded else min(_COMMENTS_MAX, int(fame * rng.expovariate(1 / COMMENTS_MEAN)))
         kind = CROWDED if is_crowded else template.kind
-        answered = sorted(_later(time, now, rng) for _ in range(answers))
-        thread = _thread(article, kind, answered, people, rng)
-        written.comments.extend(thread)
+        comment_times = sorted(_later(time, now, rng) for _ in range(comment_count))
+        thread = _thread(article, kind, comment_times, people, rng)
+        history.comments.extend(thread)
         participants = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
-        written.views.extend(_views(article["id"], time, now, len(participants) + int(fame * rng.uniform(*SILENT)), rng))
-    return written
+        history.views.extend(_views(article["id"], time, now, len(participants) + int(fame * rng.uniform(*SILENT)), rng))
+    return history
 
 
 def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng: random.Random) -> list[Record]:
     """Return the view counts at the end of the article's first day, and now."""
     midnight = written_at.replace(hour=23, minute=59, second=59, microsecond=0)
-    first = int(total * rng.uniform(*FIRST_DAY_SHARE))
-    counts = [(first, midnight), (total, now)] if midnight < now else [(total, now)]
+    first_day = int(total * rng.uniform(*FIRST_DAY_SHARE))
+    counts = [(first_day, midnight), (total, now)] if midnight < now else [(total, now)]
     return [
         {"article_id": article_id, "view_count": count, "counted_at": time.isoformat()} for count, time in counts if count > 0
     ]
@@ -87,28 +90,28 @@ def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng
 
 def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
     """Choose titles without repetition, with those of one template far apart."""
-    found: list[tuple[float, Template, str]] = []
+    candidates: list[tuple[float, Template, str]] = []
     for template in posts():
         titles = sorted({chosen(template.title, rng) for _ in range(TRIES)})
         rng.shuffle(titles)
         begin = rng.random()
-        # The sort key spaces a template's titles evenly between 0 and 1, from a random start.
-        found += [((begin + number) / len(titles), template, title) for number, title in enumerate(titles)]
-    assert len(found) >= count, f"posts.txt has too few titles: {len(found)}"
-    optional = [choice for choice in found if choice[2] != CROWDED_TITLE]
-    crowded = [choice for choice in found if choice[2] == CROWDED_TITLE]
-    kept = rng.sample(optional, count - len(crowded)) + crowded
-    return [(template, title) for _, template, title in sorted(kept, key=lambda choice: choice[0])]
+        # The first field is the position to sort by. It spaces a template's titles evenly between 0 and 1, from a random start.
+        candidates += [((begin + number) / len(titles), template, title) for number, title in enumerate(titles)]
+    assert len(candidates) >= count, f"posts.txt has too few titles: {len(candidates)}"
+    ordinary_posts = [(position, template, title) for position, template, title in candidates if title != CROWDED_TITLE]
+    crowded_posts = [(position, template, title) for position, template, title in candidates if title == CROWDED_TITLE]
+    selection = rng.sample(ordinary_posts, count - len(crowded_posts)) + crowded_posts  # The crowded post is always included.
+    return [(template, title) for _, template, title in sorted(selection, key=lambda choice: choice[0])]
 
 
 def _thread(article: Record, kind: str, times: list[datetime], people: list[str], rng: random.Random) -> list[Record]:
     """Generate comments at these times, some of which reply to an earlier one."""
     language = "ko" if any("가" <= letter <= "힣" for letter in article["title"]) else "en"  # The range of Hangul syllables.
-    found: list[Record] = []
+    thread: list[Record] = []
     depths: dict[str, int] = {}
     used: set[str] = set()
     for time in times:
-        parent = rng.choice(found[-8:]) if found and rng.random() < REPLY_SHARE else None
+        parent = rng.choice(thread[-_RECENT_COMMENTS:]) if thread and rng.random() < REPLY_SHARE else None
         if parent is not None and depths[parent["id"]] >= DEPTH_MAX:
             parent = None
         text = _comment("reply" if parent is not None else kind, language, used, rng)
@@ -121,17 +124,17 @@ def _thread(article: Record, kind: str, times: list[datetime], people: list[str]
             "created_at": time.isoformat(),
         }
         depths[comment["id"]] = 1 + (depths[parent["id"]] if parent is not None else 0)
-        found.append(comment)
-    return found
+        thread.append(comment)
+    return thread
 
 
 def _comment(kind: str, language: str, used: set[str], rng: random.Random) -> str:
     """Choose a comment that is not in `used`, if possible, and add it there."""
     kinds = {kind} if kind in ("reply", CROWDED) else {kind, "any"}
     language = language if rng.random() < 0.85 else {"ko": "en", "en": "ko"}[language]  # Most answer in the language of the post.
-    fitting = [template for template in comments() if template.kind in kinds and template.language == language]
-    for _ in range(12):
-        text = chosen(rng.choice(fitting).text, rng)
+    templates = [template for template in comments() if template.kind in kinds and template.language == language]
+    for _ in range(_COMMENT_TRIES):
+        text = chosen(rng.choice(templates).text, rng)
         if text not in used:
             break
     used.add(text)
@@ -142,14 +145,15 @@ def _time(rng: random.Random, now: datetime) -> datetime:
     """Choose the time of a post in the last DAYS days, weighted by HOURS."""
     while True:
         time = now - timedelta(seconds=rng.uniform(60, DAYS * 24 * 3600))
-        if rng.random() * max(HOURS) < HOURS[time.hour]:
-            return time.replace(microsecond=time.microsecond // 1000 * 1000)
+        if rng.random() * max(HOURS) < HOURS[time.hour]:  # Rejection sampling.
+            return time.replace(microsecond=time.microsecond // 1000 * 1000)  # Whole milliseconds, as in the ids.
 
 
 def _later(begin: datetime, now: datetime, rng: random.Random) -> datetime:
     """Choose the time of a comment or like, most likely in the first hours after `begin`."""
     seconds = (now - begin).total_seconds()
-    time = begin + timedelta(seconds=min(seconds * rng.uniform(0.1, 0.95), 30 + rng.expovariate(1 / 14_400)))
+    limit = seconds * rng.uniform(0.1, 0.95)  # Keeps the time before `now`.
+    time = begin + timedelta(seconds=min(limit, 30 + rng.expovariate(1 / _MEAN_DELAY_SECONDS)))
     return time.replace(microsecond=time.microsecond // 1000 * 1000)
 
 

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
-SENT, REFUSED = "sent", "refused"  # Lines that are not entries: a write that is about to be sent, and one that was refused.
+SENT, REFUSED = "sent", "refused"  # A line is {SENT: entry} before a write, then {REFUSED: entry} or the bare entry after it.
 
 
 @dataclass(frozen=True)
@@ -83,19 +83,19 @@ def set_aside(directory: Path) -> int:
 def read_ledgers(directory: Path) -> Iterator[Entry]:
     """All entries of all loads on this data directory, in order; unfinished writes come last, as uncertain."""
     for path in sorted(directory.glob("*.jsonl")):
-        under_way: dict[str, Entry] = {}
+        open_writes: dict[str, Entry] = {}  # Article id -> the write that was sent and has no outcome yet.
         for line in path.read_text().splitlines():
             try:
                 content = json.loads(line)
-                kind = next((kind for kind in (SENT, REFUSED) if kind in content), None)
+                kind = next((kind for kind in (SENT, REFUSED) if kind in content), None)  # None for a bare entry.
                 entry = Entry(**(content if kind is None else content[kind]))
             except (json.JSONDecodeError, TypeError):
                 continue  # the last line of a load that was killed in the middle of it
             if kind == SENT:
-                under_way[entry.article_id] = entry
+                open_writes[entry.article_id] = entry
                 continue
-            under_way.pop(entry.article_id, None)
+            open_writes.pop(entry.article_id, None)
             if kind is None:
                 yield entry
-        for entry in under_way.values():
+        for entry in open_writes.values():
             yield replace(entry, certain=False)

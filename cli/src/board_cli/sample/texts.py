@@ -8,7 +8,8 @@ from pathlib import Path
 
 DIRECTORY = Path(__file__).parent
 # Matches `{this|that}` and an optional Korean particle, whose form depends on whether the chosen word ends with a consonant.
-_CHOICE = re.compile(r"\{([^{}]*)\}(?:(이|가|을|를|은|는|으로|로)(?![가-힣]))?")
+# 가 to 힣 are all Hangul syllables. The lookahead rejects a syllable that only looks like a particle, because more follow it.
+_CHOICE = re.compile(r"\{(?P<words>[^{}]*)\}(?:(?P<particle>이|가|을|를|은|는|으로|로)(?![가-힣]))?")
 # Maps each form of a particle to its pair of forms: after a consonant, and after a vowel.
 _PARTICLES = {form: forms for forms in (("이", "가"), ("을", "를"), ("은", "는"), ("으로", "로")) for form in forms}
 # Unicode orders Hangul syllables so that the index modulo 28 is the final consonant: 0 is none, and 8 is ㄹ (L).
@@ -28,9 +29,9 @@ class Template:
 def chosen(text: str, rng: random.Random) -> str:
     """Return the text with each `{this|that}` replaced by a random alternative."""
 
-    def choose(found: re.Match[str]) -> str:
-        word: str = rng.choice(found[1].split("|"))
-        return word + (_particle(word, found[2]) if found[2] else "")
+    def choose(match: re.Match[str]) -> str:
+        word: str = rng.choice(match["words"].split("|"))
+        return word + (_particle(word, match["particle"]) if match["particle"] else "")
 
     return _CHOICE.sub(choose, text)
 
@@ -41,7 +42,8 @@ def _particle(word: str, particle: str) -> str:
         return particle
     final = (ord(word[-1]) - ord("가")) % _FINALS
     after_consonant, after_vowel = _PARTICLES[particle]
-    return after_vowel if final == 0 or (final == _FINAL_L and after_vowel == "로") else after_consonant
+    is_exception = final == _FINAL_L and after_vowel == "로"  # The particle 로 ("to") keeps its vowel form after the consonant L.
+    return after_vowel if final == 0 or is_exception else after_consonant
 
 
 def _lines(name: str) -> str:
@@ -56,12 +58,12 @@ def names() -> tuple[str, ...]:
 
 @cache
 def posts() -> tuple[Template, ...]:
-    found = []
+    templates = []
     for block in _lines("posts.txt").strip().split("\n\n"):
         head, text = block.split("\n", 1)
         kind, language, title = head.split(" ", 2)
-        found.append(Template(kind, language, title, text))
-    return tuple(found)
+        templates.append(Template(kind, language, title, text))
+    return tuple(templates)
 
 
 @cache

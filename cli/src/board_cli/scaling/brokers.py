@@ -3,6 +3,7 @@
 `cluster.record` stores the wanted brokers and the unfinished command (`Membership`); the supervisor starts and stops processes to
 match. A board of one or two brokers has one replica of each partition and one controller. With BROKERS (3) or more it has three
 of both, and cannot shrink below three. Every function raises CliError if it refuses or fails, and resumes when called again.
+`cluster.move_replicas` and `cluster.administer` run `tinykraft` admin commands; `cluster.snapshot_with` waits for a state.
 """
 
 import shutil
@@ -27,7 +28,7 @@ def add(cluster: RunningCluster, *, stays_empty: bool = False) -> int:
     layout, membership = cluster.layout, cluster.layout.membership
     if membership.removing is not None:
         raise CliError("no broker can be added now")
-    broker_id = membership.adding or free_id(layout)
+    broker_id = membership.adding or free_id(layout)  # An interrupted addition is resumed with its id.
     is_third = len({*membership.brokers, broker_id}) == BROKERS
     if is_third and stays_empty:
         raise CliError("the third broker cannot stay empty, because every topic gets three replicas with it; leave out --empty")
@@ -44,15 +45,15 @@ def add(cluster: RunningCluster, *, stays_empty: bool = False) -> int:
 def free_id(layout: Layout) -> int:
     """Return an unused broker id whose ports are free. Ids above the highest in use come first, then those of removed brokers."""
     _check_not_migrated(layout)
-    taken = layout.broker_ids
+    used_ids = layout.broker_ids
     problem = f"a board has at most {len(BROKER_IDS)}"
-    unused = [broker_id for broker_id in BROKER_IDS if broker_id not in taken]
-    for broker_id in sorted(unused, key=lambda broker_id: (broker_id < max(taken), broker_id)):
+    free_ids = [broker_id for broker_id in BROKER_IDS if broker_id not in used_ids]
+    for broker_id in sorted(free_ids, key=lambda broker_id: (broker_id < max(used_ids), broker_id)):
         ports = (layout.broker_port(broker_id), layout.controller_port(broker_id), layout.metrics_port(broker_id))
         if (directory := layout.data / layout.broker_name(broker_id)).exists():
             problem = f"{directory} is not of a broker of this board; move it away"
-        elif busy := [port for port in ports if port_problem(port)]:
-            problem = f"broker {broker_id} needs port {busy[0]}, which is not available; stop the process that uses it"
+        elif busy_ports := [port for port in ports if port_problem(port)]:
+            problem = f"broker {broker_id} needs port {busy_ports[0]}, which is not available; stop the process that uses it"
         else:
             return broker_id
     raise CliError(f"no further broker can be added: {problem}")
@@ -64,7 +65,7 @@ def start(cluster: RunningCluster, broker_id: int, **unfinished: int) -> None:
     verb = "continuing with" if broker_id in layout.broker_ids else "starting"
     cluster.say(f"{verb} {name} at {HOST}:{layout.broker_port(broker_id)}")
     cluster.record(brokers=tuple(sorted({*layout.broker_ids, broker_id})), **unfinished)
-    cluster.wait(lambda: name in (found := cluster.processes()) and found[name].status == "ready", f"{name} to start")
+    cluster.wait(lambda: name in (states := cluster.processes()) and states[name].status == "ready", f"{name} to start")
     cluster.snapshot_with(lambda snapshot: broker_id in snapshot.alive, f"{name} to join the cluster")
 
 
@@ -72,8 +73,8 @@ def _replicate(cluster: RunningCluster) -> None:
     """Make a board that has reached three brokers survive the loss of any one."""
     cluster.say(f"giving every topic {BROKERS} replicas")
     cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS))
-    controllers.promote(cluster, cluster.layout.broker_ids)
-    # Rebalance again: `promote` restarts brokers, which moves leaders, and a topic created before that got only one replica.
+    controllers.promote(cluster, cluster.layout.broker_ids)  # Makes all three voters of the metadata quorum.
+    # Rebalance again, because `promote` has moved leaders by restarting brokers, and a topic created meanwhile has one replica.
     cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS), is_quiet=True)
     # This comes last, because a partition with the higher minimum refuses writes while its second replica catches up.
     cluster.say(f"setting min.insync.replicas to {MIN_ISR}")
@@ -100,14 +101,14 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     """Move a broker's replicas and its vote to others, stop it, unregister it, and delete its directory."""
     layout, name = cluster.layout, cluster.layout.broker_name(broker_id)
     check_removal(layout, broker_id)
-    found = cluster.snapshot_with(lambda snapshot: True, "an active controller")
-    has_replicas = any(broker_id in partition.replicas for partition in found.partitions.values())
+    initial_state = cluster.snapshot_with(lambda snapshot: True, "an active controller")
+    has_replicas = any(broker_id in partition.replicas for partition in initial_state.partitions.values())
     if has_replicas and layout.membership.removing is None:
-        # The dry run fails before the removal is recorded, for example if a topic has a replica on every broker.
+        # A dry run rejects an impossible removal before it is recorded, for example if a topic has a replica on every broker.
         cluster.move_replicas("decommission", str(broker_id), "--dry-run", is_quiet=True)
     cluster.record(adding=None, removing=broker_id)
     if has_replicas:
-        if broker_id not in layout.broker_ids:  # An interrupted run stopped it just after it got a new partition.
+        if broker_id not in layout.broker_ids:  # An interrupted removal stopped the broker while it still had a replica.
             start(cluster, broker_id)
         cluster.move_replicas("decommission", str(broker_id))
         cluster.say("the board takes the remaining steps itself")
@@ -121,11 +122,12 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     )
     cluster.wait(lambda: name not in cluster.processes(), f"{name} to stop")
     _update_services(cluster)
-    if broker_id in cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.unfenced, f"{name} to be fenced").brokers:
+    fenced_state = cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.unfenced, f"{name} to be fenced")
+    if broker_id in fenced_state.brokers:
         cluster.move_replicas("decommission", str(broker_id), is_quiet=True)  # This unregisters the empty, stopped broker.
     cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.brokers, f"{name} to be unregistered")
     if was_controller:
-        spread_leaders(layout, lambda: None)
+        spread_leaders(layout, lambda: None)  # Elects the preferred leaders, because `replace_voter` restarted brokers.
     try:
         if (layout.data / name).exists():
             shutil.rmtree(layout.data / name)
@@ -136,14 +138,14 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
 
 def check_removal(layout: Layout, broker_id: int) -> None:
     membership = layout.membership
-    if membership.removing == broker_id:
+    if membership.removing == broker_id:  # An interrupted removal passed these checks when it began.
         return
     _check_not_migrated(layout)
     if broker_id not in membership.brokers:
         raise CliError(f"this board has no broker {broker_id}; it has {', '.join(map(str, membership.brokers))}")
     if membership.removing is not None:
         raise CliError(f"broker {broker_id} cannot be removed now")
-    if len(membership.brokers) == len(membership.controllers):
+    if len(membership.brokers) == len(membership.controllers):  # No spare broker could take over its vote and its replicas.
         why = "it is the only one" if len(membership.brokers) == 1 else "three replicas do not fit on two brokers"
         raise CliError(f"broker {broker_id} cannot be removed: {why}; first add another with {PROGRAM} brokers add")
 
@@ -155,11 +157,11 @@ def _check_not_migrated(layout: Layout) -> None:
 
 
 def _update_services(cluster: RunningCluster) -> None:
-    """Restart each Kafka client whose bootstrap list has too few of the present brokers: two are needed from three brokers on."""
+    """Restart each Kafka client whose bootstrap list has no present broker, or only one if the board has three or more."""
     layout = cluster.layout
     brokers = {*layout.broker_ids}
-    needed = 2 if len(brokers) >= BROKERS else 1
+    minimum = 2 if len(brokers) >= BROKERS else 1
     for spec in layout.processes():
-        if spec.is_kafka_client and len(brokers & {*cluster.processes()[spec.name].known_brokers}) < needed:
+        if spec.is_kafka_client and len(brokers & {*cluster.processes()[spec.name].known_brokers}) < minimum:
             cluster.say(f"restarting {spec.name} with the addresses of the present brokers")
             cluster.restart(spec.name)

@@ -42,9 +42,9 @@ def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
     def voter() -> Voter | None:
         return _voters(cluster.snapshot_with(lambda snapshot: True, "an active controller")).get(broker_id)
 
-    if (found := voter()) is not None:
+    if (old_voter := voter()) is not None:
         cluster.say(f"removing controller {broker_id} from the quorum")
-        options = (f"--controller-id={broker_id}", f"--controller-directory-id={found.directory_id}")
+        options = (f"--controller-id={broker_id}", f"--controller-directory-id={old_voter.directory_id}")
         cluster.administer("metadata-quorum", "remove-controller", *options, is_done=lambda: voter() is None)
     cluster.snapshot_with(lambda snapshot: snapshot.controller != broker_id, "another controller to become active")
 
@@ -53,14 +53,14 @@ def _restart_outdated(cluster: RunningCluster) -> None:
     """Restart, one at a time, the brokers that were started with another list of controllers, which they read only at startup."""
     membership = cluster.layout.membership
     staying = {broker_id for broker_id in membership.brokers if broker_id != membership.removing}
-    # The brokers that are to join come first, so that the quorum has its new voters before an old one is away.
+    # Brokers that are not voters yet restart first, so that the quorum has its new voters before an old voter is down.
     voters = _voters(cluster.snapshot_with(partial(_are_in_sync, staying), "all replicas to be in sync"))
     for broker_id in sorted(membership.brokers, key=lambda broker_id: broker_id in voters):
         process = cluster.processes()[cluster.layout.broker_name(broker_id)]
         if broker_id in staying:
             is_outdated = tuple(process.known_controllers) != membership.controllers
         else:
-            # A leaving voter restarts without auto-join, or it would rejoin. A dead one is skipped: that may be why it leaves.
+            # Restart a leaving voter to turn its auto-join off, or it would rejoin. A dead voter cannot restart, so is skipped.
             is_outdated = broker_id in voters and process.status == "ready"
         if is_outdated:
             cluster.say(f"restarting {process.name} with the controllers {', '.join(map(str, membership.controllers))}")

@@ -76,15 +76,15 @@ class RunningCluster:
 
     def snapshot_with(self, condition: Callable[[Cluster], bool], what: str) -> Cluster:
         """Wait for a snapshot that has an active controller and satisfies the condition."""
-        found = Cluster()
+        snapshot = Cluster()
 
         def is_found() -> bool:
-            nonlocal found
-            found = self.snapshot()
-            return found.quorum is not None and condition(found)
+            nonlocal snapshot
+            snapshot = self.snapshot()
+            return snapshot.quorum is not None and condition(snapshot)
 
         self.wait(is_found, what)
-        return found
+        return snapshot
 
     def move_replicas(self, command: str, *arguments: str, is_quiet: bool = False) -> None:
         """Run `tinykraft rebalance` or `decommission`, which takes as long as there are bytes to copy."""
@@ -92,19 +92,19 @@ class RunningCluster:
 
     def administer(self, command: str, *arguments: str, is_done: Callable[[], bool] = lambda: False) -> None:
         """Run a command of `tinykraft`, with retries. `is_done` recognises an attempt that took effect although it failed."""
-        for left in reversed(range(ATTEMPTS)):
+        for retries_left in reversed(range(ATTEMPTS)):
             try:
                 if not is_done():
                     self._run(command, *arguments, is_quiet=True)
             except CliError:
-                if not left:
+                if not retries_left:
                     raise
                 time.sleep(RETRY_SECONDS)
             else:
                 return
 
     def _run(self, command: str, *arguments: str, is_quiet: bool) -> None:
-        done = subprocess.run(
+        result = subprocess.run(
             (tinykraft(), command, *kafka_clients.options(self.layout), *arguments),
             stdin=subprocess.DEVNULL,
             capture_output=is_quiet,
@@ -113,6 +113,6 @@ class RunningCluster:
             # The command must die with this process, whose lock keeps drills and other scaling commands away.
             preexec_fn=die_with_parent(),
         )
-        if done.returncode != 0:
-            reason = f": {(done.stderr or done.stdout).strip()}" if is_quiet else ""
+        if result.returncode != 0:
+            reason = f": {(result.stderr or result.stdout).strip()}" if is_quiet else ""
             raise CliError(f"tinykraft {command} has failed{reason}")

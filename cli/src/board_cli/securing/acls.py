@@ -1,4 +1,8 @@
-"""Derives each service's Kafka ACLs from `[tool.board]` in its pyproject.toml; grants them, or checks an external cluster's."""
+"""Derives each service's Kafka ACLs from `[tool.board]` in its pyproject.toml; grants them, or checks an external cluster's.
+
+A `Service` publishes to its own `topics` and to other services' topics (`writes`), and its `group` reads `consumed`. A `Right` is
+an ACL without a user. A `check` argument is called between attempts, and may raise to cancel the wait.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -31,14 +35,15 @@ PAUSE_SECONDS = 0.2
 
 def needed_by(service: Service) -> Iterator[Right]:
     """Yield the rights that a service needs on any cluster; `wanted` adds more. A publisher reads its topic to detect loss."""
-    for topic in (*service.topics, *service.writes, *[service.jobs_topic] * service.jobs):  # `jobs` is a bool: one topic or none.
+    jobs_topics = [service.jobs_topic] if service.jobs else []  # The queue of its periodic Celery jobs.
+    for topic in (*service.topics, *service.writes, *jobs_topics):
         yield from (Right(WRITE, TOPIC, topic), Right(READ, TOPIC, topic))
     if service.jobs:
         yield Right(READ, GROUP, service.jobs_topic)
     if service.group:
         yield Right(READ, GROUP, service.group)
         for topic in service.consumed:
-            yield from (Right(READ, TOPIC, topic), Right(WRITE, TOPIC, f"{topic}.{service.group}.dlt"))
+            yield from (Right(READ, TOPIC, topic), Right(WRITE, TOPIC, f"{topic}.{service.group}.dlt"))  # Dead letters.
     if service.topics or service.writes or service.group:
         yield Right(DESCRIBE, GROUP, kafka_clients.READER_GROUP)  # The group id of consumers that never commit.
 
@@ -48,23 +53,23 @@ def needed() -> list[Right]:
 
 
 def wanted() -> set[Acl]:
-    """Return all ACLs for the board's own brokers: `needed_by`, the partition history, task queues, and the web console's."""
-    found = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
+    """Return all ACLs for the board's own brokers: `needed_by`, task queues, and read access for the Kafka admin pages."""
+    acls = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
     for service in SERVICES.values():
         if service.topics or service.writes:
-            found.add(_allow(service, Right(READ, TOPIC, HISTORY_TOPIC)))
+            acls.add(_allow(service, Right(READ, TOPIC, HISTORY_TOPIC)))  # Publishers need the past partition counts.
         if service.has_queue:
             rights = (*queues.rights_to_use(service.jobs_topic), *queues.rights_to_create(service.jobs_topic))
-            found |= {_allow(service, right) for right in rights}
+            acls |= {_allow(service, right) for right in rights}
     read_only = [Right(READ, TOPIC, right.name) for right in needed() if right.resource_type == TOPIC]
     read_only += [Right(DESCRIBE, kind, WILDCARD) for kind in (TOPIC, GROUP, ResourceType.TRANSACTIONAL_ID)]
     read_only += [Right(AclOperation.DESCRIBE_CONFIGS, TOPIC, WILDCARD), Right(DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)]
     for service in SERVICES.values():
-        if service.keys:  # The service with the token keys hosts the console, which describes everything and shows records.
-            found |= {_allow(service, right) for right in read_only}
-            prefixes = (PLAYGROUND, f"{queues.NAMESPACE}.")
-            found |= {_allow(service, Right(READ, TOPIC, prefix), PatternType.PREFIXED) for prefix in prefixes}
-    return found
+        if service.keys:  # Only the web service has `keys`. Its admin pages describe everything, and show records.
+            acls |= {_allow(service, right) for right in read_only}
+            prefixes = (PLAYGROUND, f"{queues.NAMESPACE}.")  # The topics of the lessons' experiments, and of the task queues.
+            acls |= {_allow(service, Right(READ, TOPIC, prefix), PatternType.PREFIXED) for prefix in prefixes}
+    return acls
 
 
 def _allow(service: Service, right: Right, pattern: PatternType = PatternType.LITERAL) -> Acl:
@@ -78,7 +83,7 @@ def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
     security = kafka_clients.security(bootstrap_servers)
     for server in bootstrap_servers.split(","):
         host, _, port = server.rpartition(":")
-        for _ in attempts(deadline - time.monotonic(), PAUSE_SECONDS, check):
+        for _ in attempts(deadline - time.monotonic(), PAUSE_SECONDS, check):  # Until this broker lists the wanted ACLs.
             try:
                 with closing(BlockingConnection(host, int(port), "board", REQUEST_SECONDS, security)) as connection:
                     if not (problem := _adjust(connection)):
@@ -100,19 +105,20 @@ def _adjust(connection: BlockingConnection) -> str:
         operation=AclOperation.ANY,
         permission_type=AclPermissionType.ALLOW,
     )
-    listed = connection.ask(request, DescribeAclsResponse)
-    if listed.error_code != ErrorCode.NONE:
-        return listed.error_message or f"error {listed.error_code}"
-    ours, acls = {f"User:{name}" for name in SERVICES}, wanted()
-    found = {
-        Acl(on.resource_type, on.resource_name, on.pattern_type, acl.principal, acl.host, acl.operation, acl.permission_type)
-        for on in listed.resources
-        for acl in on.acls
-        if acl.principal in ours
+    response = connection.ask(request, DescribeAclsResponse)
+    if response.error_code != ErrorCode.NONE:
+        return response.error_message or f"error {response.error_code}"
+    principals = {f"User:{name}" for name in SERVICES}
+    wanted_acls = wanted()
+    actual_acls = {
+        Acl(res.resource_type, res.resource_name, res.pattern_type, acl.principal, acl.host, acl.operation, acl.permission_type)
+        for res in response.resources
+        for acl in res.acls
+        if acl.principal in principals
     }
-    if missing := sorted(acls - found):
+    if missing := sorted(wanted_acls - actual_acls):
         connection.ask(CreateAclsRequest(creations=[_creation(acl) for acl in missing]), CreateAclsResponse)
-    if stale := sorted(found - acls):
+    if stale := sorted(actual_acls - wanted_acls):
         connection.ask(DeleteAclsRequest(filters=[_filter(acl) for acl in stale]), DeleteAclsResponse)
     return f"{len(missing)} are missing, and {len(stale)} are not removed" if missing or stale else ""
 
@@ -142,7 +148,7 @@ def _filter(acl: Acl) -> DeleteAclsFilter:
 
 
 def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
-    """Raises CliError if the user of BOARD_KAFKA_CONFIG cannot log in, or lacks a right that the services need."""
+    """Check an external cluster. Raises CliError if the user of BOARD_KAFKA_CONFIG cannot log in, or lacks a needed right."""
     file = kafka_clients.file_of(bootstrap_servers)
     try:
         security = kafka_clients.security(bootstrap_servers)
@@ -158,7 +164,7 @@ def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
             problem = str(error)
     else:
         raise CliError(f"{problem}; check {file.path}")
-    # Plain topics for jobs are used only on a cluster without share groups; otherwise their rights are not needed.
-    unused = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
-    if missing := [right for right in missing if right.name not in unused]:
+    # Job queues use share groups (KIP-932) where possible. Their plain fallback topics are then unused, and need no rights.
+    unused_topics = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
+    if missing := [right for right in missing if right.name not in unused_topics]:
         raise CliError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))

@@ -36,7 +36,8 @@ def stored(keys: Path) -> bool | None:
 
 def decide(keys: Path, wish: bool | None, *, is_new_and_public: bool) -> bool | None:
     """Return `wish`, else the stored choice, else True for a new public board. None means unsecured by default."""
-    return next((choice for choice in (wish, stored(keys)) if choice is not None), is_new_and_public or None)
+    default = True if is_new_and_public else None
+    return next((choice for choice in (wish, stored(keys)) if choice is not None), default)
 
 
 def store(keys: Path, is_secure: bool | None) -> None:

@@ -17,8 +17,7 @@ class Security:
     def __init__(self, layout: Layout, say: Callable[[str], None]) -> None:
         self._layout, self._say = layout, say
         self._renew_at = 0.0  # This is wall-clock time, because certificates also age while a machine sleeps.
-        # The settings of BOARD_KAFKA_CONFIG, a client properties file, that are not about security.
-        self._tuning: dict[str, str] = {}
+        self._tuning: dict[str, str] = {}  # The operator's client properties (BOARD_KAFKA_CONFIG) that are not about security.
 
     def prepare(self) -> None:
         """Store whether the board is secured, and write its secrets. Raises OSError, or CliError for bad client properties."""
