@@ -1,7 +1,7 @@
 """Builds the shell commands that repeat a drill (an experiment of the lessons) with Kafka's own tools, on the user's cluster.
 
-The templates have these placeholders: `{broker}` is one address, and `{brokers}` all of them. `{kill}`, `{hang}`, `{resume}` and
-`{restart}` are commands that act on the broker whose id is in the shell variable `id`.
+`Drill.kafka` has the commands as templates. `{broker}` is one address, and `{brokers}` all of them. `{kill}`, `{hang}`,
+`{resume}` and `{restart}` act on the broker whose id is in the shell variable `id`. A "board" is an installation of this project.
 """
 
 import re
@@ -47,19 +47,22 @@ class Place:
 
 
 def place(bootstrap_servers: str = USUAL, ports: Mapping[int, int] | None = None) -> Place:
-    """Return the commands for brokers on this machine. Their ports are successive by id, unless `ports` (by id) differ."""
-    first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
-    others = "".join(f"id == {node} ? {port} : " for node, port in (ports or {}).items() if port != first + node)
-    # Signals the process that listens on the port of broker `$id`. The shell computes that port: `first + id`, or an exception.
-    tool = f"kill -{{}} $(lsof -t -i :$(({others}{first} + id)) -s TCP:LISTEN)"
-    kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
+    """Return the commands for brokers on this machine. Broker 1 has the first address, and the others the next ports.
+
+    `ports` maps broker ids to their actual ports, for brokers that do not follow this rule.
+    """
+    base_port = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
+    exceptions = "".join(f"id == {node} ? {port} : " for node, port in (ports or {}).items() if port != base_port + node)
+    # Signals the process that listens on the port of broker `$id`, which the shell computes: `$((id == 4 ? 9118 : 9091 + id))`.
+    template = f"kill -{{}} $(lsof -t -i :$(({exceptions}{base_port} + id)) -s TCP:LISTEN)"
+    kill, hang, resume, restart = (template.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
     return Place(bootstrap_servers, kill, hang, resume, restart)
 
 
 def in_compose(published: str) -> Place:
     """Return the commands for Docker Compose. `published` has the brokers' addresses outside their containers.
 
-    They use `start`, because `up` replaces containers if the reader's shell lacks the ports or image that they were made with.
+    A killed broker gets `start`, because `up` would recreate its container if the user's shell has other port or image variables.
     """
     return Place(published, *(f"docker compose {verb} broker-$id" for verb in ("kill", "pause", "unpause", "restart", "start")))
 
@@ -71,10 +74,10 @@ def topics(drill: Drill) -> tuple[str, ...]:
 
 def commands(drill: Drill, where: Place) -> tuple[str, ...]:
     """The drill's commands as they can be copied into a shell."""
-    gaps = vars(where) | {"broker": where.broker}
-    lines = tuple(line.format(**gaps) for line in drill.kafka)
-    is_killed = any("{kill}" in line for line in drill.kafka)
-    return (*lines, where.start) if is_killed and where.start else lines
+    placeholders = vars(where) | {"broker": where.broker}
+    lines = tuple(line.format(**placeholders) for line in drill.kafka)
+    kills_a_broker = any("{kill}" in line for line in drill.kafka)
+    return (*lines, where.start) if kills_a_broker and where.start else lines
 
 
 def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:

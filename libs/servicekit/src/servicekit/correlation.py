@@ -14,8 +14,7 @@ log = logging.getLogger(__name__)
 HEADER = "X-Correlation-Id"
 # Allowed ids; any other is replaced, so that callers cannot write into our logs.
 _VALID_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
-# Requests that change nothing are many; they are logged at DEBUG level.
-_READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
+_READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})  # Requests that change nothing are many; they are logged at DEBUG level.
 _PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")  # A parameter in a Django route, such as <id:article_id>.
 _current: ContextVar[str | None] = ContextVar("correlation_id", default=None)
 

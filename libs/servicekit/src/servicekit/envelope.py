@@ -30,11 +30,9 @@ ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
 NUMBERS = ("dataversion", "aggregateversion")  # The attributes that are integers. Those in _TEXTS are strings.
 _NOT_JSON = (TypeError, ValueError, RecursionError)
-# Limits the search for the path of a bad value, which would not end in data that contains itself.
-_PATH_DEPTH_MAX = 8
+_PATH_DEPTH_MAX = 8  # Limits the search for the path of a bad value, which would not end in data that contains itself.
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
-# Converts the data of an event to the next version of its schema.
-Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
+Upcaster = Callable[[dict[str, Any]], dict[str, Any]]  # Converts the data of an event to the next version of its schema.
 
 
 @dataclass(frozen=True)
@@ -45,8 +43,7 @@ class Kind:
     partitions: int
     # What the events are about, such as "article". The subject's id is the record's key, and is in the data as `<subject>_id`.
     subject: str
-    # Returns the validator for a version of the data.
-    validator: "Callable[[int], Validator]"
+    validator: "Callable[[int], Validator]"  # Returns the validator for a version of the data.
     versions: tuple[int, ...] = (1,)  # The supported versions of the data.
     # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
     upcasters: tuple[Upcaster, ...] = ()
@@ -81,8 +78,7 @@ class Kind:
 
 KINDS: dict[str, Kind] = {}
 """The registry of described event types, by their names."""
-# The sources (services) that publish on each topic of KINDS.
-SOURCES: dict[str, tuple[str, ...]] = {}
+SOURCES: dict[str, tuple[str, ...]] = {}  # The sources (services) that publish on each topic of KINDS.
 
 
 def topic_of(event_type: str, topic: str | None) -> str:
@@ -178,7 +174,7 @@ def encode(envelope: Envelope) -> bytes:
         "data": envelope.data,
     }
     _check_attributes(fields, kind)
-    if not isinstance(fields["data"], dict):
+    if not isinstance(fields["data"], dict):  # Only None is left here: `_check_attributes` allows it, for reading.
         raise BadEvent("data", "a JSON object is needed, found None")
     try:
         return _to_json(fields)
@@ -193,8 +189,9 @@ def _to_json(value: Any) -> bytes:
 
 def _path_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
     """The path of the first value that `_to_json` refuses, such as `data.items.2.price`."""
-    parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
-    for name, part in parts if len(path) < _PATH_DEPTH_MAX else ():
+    if len(path) >= _PATH_DEPTH_MAX or not isinstance(value, dict | list | tuple):
+        return ".".join(path)
+    for name, part in value.items() if isinstance(value, dict) else enumerate(value):
         try:
             _to_json(part)
         except _NOT_JSON:
@@ -221,28 +218,29 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     kind = KINDS.get(event_type) if isinstance(event_type, str) else None
     _check_attributes(fields, kind)
     if kind is None:
-        absent = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
-        fields = {**absent, "data": {}, **defaults, **{name: found for name, found in fields.items() if found is not None}}
+        fallbacks = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
+        fields = {**fallbacks, "data": {}, **defaults, **{name: value for name, value in fields.items() if value is not None}}
     data = fields["data"] if kind is None else _validated_data(kind, fields, fields.get("data"))
-    frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
+    attributes: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     if kind is not None and kind.upcasters:
-        frame["dataversion"], data = kind.upcast(frame["dataversion"], data)
-    # Only described types are republished. Other producers may use this attribute for something else.
+        attributes["dataversion"], data = kind.upcast(attributes["dataversion"], data)
+    # Only types in KINDS are republished. Other producers may use this attribute for something else.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
-    frame["traceparent"] = parent if isinstance(parent := fields.get("traceparent"), str) else None
-    return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)
+    attributes["traceparent"] = parent if isinstance(parent := fields.get("traceparent"), str) else None
+    return Envelope(**attributes, time=_time(fields["time"]), data=data, republished=republished)
 
 
 def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:
     """Validate all fields, except the data of a type with a schema."""
     for name in (*_TEXTS, *NUMBERS):
-        found = fields.get(name)
-        if found is None and (name == "causationid" or (kind is None and name not in _REQUIRED_BY_CLOUDEVENTS)):
+        value = fields.get(name)
+        is_optional = name == "causationid" or (kind is None and name not in _REQUIRED_BY_CLOUDEVENTS)
+        if value is None and is_optional:
             continue
-        if name in _TEXTS and not (isinstance(found, str) and found):
-            raise BadEvent(name, f"a text is needed, found {found!r}")
-        if name in NUMBERS and (type(found) is not int or found < 1):
-            raise BadEvent(name, f"a whole number from 1 is needed, found {found!r}")
+        if name in _TEXTS and not (isinstance(value, str) and value):
+            raise BadEvent(name, f"a text is needed, found {value!r}")
+        if name in NUMBERS and (type(value) is not int or value < 1):
+            raise BadEvent(name, f"a whole number from 1 is needed, found {value!r}")
     if fields["specversion"] != SPEC_VERSION:
         raise BadEvent("specversion", f"{SPEC_VERSION} is needed, found {fields['specversion']!r}")
     if fields.get("data_base64") is not None:
@@ -259,14 +257,14 @@ def _validated_data(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, 
     if version not in kind.versions:
         raise BadEvent("dataversion", f"version {version} of {fields['type']} can no longer be read")
     if isinstance(data, dict):
-        known = kind.schema(version)["properties"]
-        data = {name: value for name, value in data.items() if name in known}
+        schema_fields = kind.schema(version)["properties"]
+        data = {name: value for name, value in data.items() if name in schema_fields}
     _check_data(kind, version, data)
-    found: dict[str, Any] = data
-    if found[kind.subject_field] != fields["subject"]:
-        about = f"{kind.subject_field} {found[kind.subject_field]!r}"
-        raise BadEvent("subject", f"the data's {about} is needed, found {fields['subject']!r}")
-    return found
+    valid_data: dict[str, Any] = data
+    if valid_data[kind.subject_field] != fields["subject"]:
+        expected_subject = f"{kind.subject_field} {valid_data[kind.subject_field]!r}"
+        raise BadEvent("subject", f"the data's {expected_subject} is needed, found {fields['subject']!r}")
+    return valid_data
 
 
 def parse_object(value: bytes | None) -> dict[str, Any]:
@@ -295,9 +293,9 @@ def _check_data(kind: Kind, version: int, data: Any) -> None:
 
 def _time(text: str, field: str = "time") -> datetime:
     try:
-        found = datetime.fromisoformat(text.upper())
+        time = datetime.fromisoformat(text.upper())
     except ValueError as error:
         raise BadEvent(field, f"RFC 3339 is needed, found {text!r}") from error
-    if found.tzinfo is None:
+    if time.tzinfo is None:
         raise BadEvent(field, f"a time zone is needed, found {text!r}")
-    return found
+    return time

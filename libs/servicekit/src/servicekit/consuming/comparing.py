@@ -42,7 +42,7 @@ PAUSE_SECONDS = 0.02  # The pause between two pages, which limits the load on th
 # How long a run waits for events that may be in flight. This exceeds the time in which an outbox's relay is replaced.
 EVENT_TIMEOUT_SECONDS = 10.0
 POLL_SECONDS = 0.5
-LATE_MAX = 500  # A run ends early when more parts than this are waiting for their events.
+LATE_MAX = 500  # A run ends early when more differences than this are deferred to wait for their events.
 NAMED_MAX, TEXT_MAX = 20, 200  # How many differences a run names in the log, and how many characters of each value.
 NOTE = "comparison"  # The key under which the store keeps the bookmark and the last report.
 # One aggregate's item from each endpoint, by the endpoint's name. It is None where the endpoint does not know the id.
@@ -71,7 +71,7 @@ class Rules(Protocol):
         """Return whether the document has the aggregate itself, and not only data about it such as counts."""
 
     def ends_before(self, item: dict[str, Any]) -> bool:
-        """Return whether this item of the first endpoint's list, and all after it, are outside of what the projection holds."""
+        """Return whether this item of the first endpoint's list, and all after it, are beyond the range that is projected."""
 
     def change(self, document: Document) -> Change:
         """Return the document with its "places": its scores in the sorted indexes."""
@@ -92,8 +92,8 @@ class Difference:
 
     def repaired(self, document: Document | None) -> Document:
         """Return the document with the expected part in place of the one that was found."""
-        others = {name: value for name, value in (document or {}).items() if name != self.part}
-        return others if self.part is None or self.expected is None else {**others, self.part: self.expected}
+        other_parts = {name: value for name, value in (document or {}).items() if name != self.part}
+        return other_parts if self.part is None or self.expected is None else {**other_parts, self.part: self.expected}
 
     def __str__(self) -> str:
         if self.part is None:
@@ -133,7 +133,7 @@ class Bookmark:
 
 
 class Comparison:
-    """One run of the comparison for the documents of one `kind`."""
+    """One run of the comparison for the documents of one `kind` (a type of aggregate, such as "article")."""
 
     def __init__(
         self, store: ProjectionStore, kind: str, rules: Rules, origins: Sequence[OwnerEndpoint], log_is_read: Callable[[], bool]
@@ -143,7 +143,7 @@ class Comparison:
         self._log_is_read = log_is_read
         self._neighbours = Neighbours(1, as_service=True)  # An HTTP client with one connection, which may read private posts.
         self._bookmark = Bookmark()
-        self._late: list[Difference] = []  # Parts that are older than the owner's data. Their events may be in flight.
+        self._deferred: list[Difference] = []  # Parts that are older than the owner's data. Their events may be in flight.
         # Whether `_require_intact_owners` has checked the owning services since their last responses.
         self._owners_checked = False
         self._report = Report(format_time(datetime.now(UTC)))
@@ -155,21 +155,20 @@ class Comparison:
             if not self._store.is_current():
                 raise Unavailable("the projection has an older shape and is being rebuilt")
             self._bookmark = Bookmark(**(self._store.noted(NOTE) or {}).get("bookmark", {}))
-            is_whole_round = self._bookmark == Bookmark()
+            is_whole_round = self._bookmark == Bookmark()  # Whether this run starts at the beginning of a round.
             for _ in range(PAGES_MAX):
                 self._compare(self._next_page())
                 if self._bookmark == Bookmark():  # An empty bookmark means that the round has ended.
                     report.complete = is_whole_round
-                    # If this only finished the round of an earlier run, a whole one follows, as far as PAGES_MAX allows.
+                    # If this run has only finished an earlier run's round, it now starts a whole round of its own.
                     is_whole_round = True
-                if report.complete or len(self._late) > LATE_MAX:
+                if report.complete or len(self._deferred) > LATE_MAX:
                     break
                 time.sleep(PAUSE_SECONDS)
             self._repair_deferred()
         except (Unavailable, DependencyDown) as error:
             report.complete, report.problem = False, str(error)
-        except Exception as error:
-            # A bug, or an invalid document.
+        except Exception as error:  # A bug, or an invalid document.
             log.exception("the comparison failed")
             report.complete, report.problem = False, repr(error)
         try:
@@ -179,8 +178,6 @@ class Comparison:
         log.log(logging.WARNING if report.problem else logging.INFO, "%s", describe(report))
         return report
 
-    # Comparing.
-
     def _next_page(self) -> list[str]:
         """Return the next ids to compare. The bookmark moves first, so that a page that always fails cannot block later runs."""
         if not self._bookmark.in_origin:
@@ -188,12 +185,13 @@ class Comparison:
             self._bookmark = Bookmark(in_origin=cursor is None, cursor=cursor)
             return ids
         query = {"cursor": self._bookmark.cursor} if self._bookmark.cursor else {}
-        # If this request fails, the next run starts a new round. Of the list, only ids that the projection lacks are compared.
-        endpoint, self._bookmark = self._endpoints[0], Bookmark()
+        endpoint = self._endpoints[0]  # The second phase: find the ids in this endpoint's list that the projection lacks.
+        self._bookmark = Bookmark()  # If the request fails, the next run starts a new round.
         response = self._request(endpoint, page_size=PAGE_SIZE, **query)
         items = list(itertools.takewhile(lambda item: not self._rules.ends_before(item), response["items"]))
         cutoff = self._store.cutoff(self._kind)
         items = [item for item in items if not may_be_evicted(item[endpoint.key], cutoff)]
+        # If items were dropped, the list has reached ids that the projection does not keep, and the round ends.
         cursor = response["next_cursor"] if len(items) == len(response["items"]) else None
         self._bookmark = Bookmark(in_origin=cursor is not None, cursor=cursor)
         ids = [item[endpoint.key] for item in items]
@@ -204,8 +202,8 @@ class Comparison:
         """Return about a page of the ids of stored documents, and the cursor after them."""
         ids: list[str] = []
         for _ in range(SCANS_MAX):
-            found, cursor = self._store.scan(self._kind, cursor, PAGE_SIZE)
-            ids += found
+            scanned_ids, cursor = self._store.scan(self._kind, cursor, PAGE_SIZE)
+            ids += scanned_ids
             if cursor is None or len(ids) >= PAGE_SIZE:
                 break
         return ids, cursor
@@ -217,22 +215,23 @@ class Comparison:
         return response
 
     def _compare(self, ids: Sequence[str]) -> None:
-        for first in range(0, len(ids), PAGE_SIZE):
-            page = ids[first : first + PAGE_SIZE]
+        """Compare these documents with their owners' data. For those that are correct, also check the index entries."""
+        for start in range(0, len(ids), PAGE_SIZE):
+            page = ids[start : start + PAGE_SIZE]
             documents = dict(zip(page, self._store.documents(self._kind, page), strict=True))
             responses = {
                 endpoint.name: {item[endpoint.key]: item for item in self._request(endpoint, ids=",".join(page))["items"]}
                 for endpoint in self._endpoints
             }
             self._owners_checked = False
-            matching: dict[str, Change] = {}
+            correct_documents: dict[str, Change] = {}
             for aggregate_id, document in documents.items():
                 expected = self._rules.expected(document, {name: items.get(aggregate_id) for name, items in responses.items()})
                 differences = _differences(aggregate_id, document or {}, expected)
                 self._repair_or_defer(differences)
                 if document is not None and not differences:
-                    matching[aggregate_id] = self._rules.change(document)
-            for aggregate_id in self._store.misplaced(self._kind, matching):
+                    correct_documents[aggregate_id] = self._rules.change(document)
+            for aggregate_id in self._store.misplaced(self._kind, correct_documents):
                 self._repair(Difference(aggregate_id))
             self._report.compared += len(page)
 
@@ -240,7 +239,7 @@ class Comparison:
         """Repair one document's differences, or defer all if the owner has a newer version, whose event may change any part."""
         version = self._rules.version
         if any(version(difference.expected) > version(difference.found) for difference in differences):
-            self._late += differences
+            self._deferred += differences
             return
         for difference in differences:
             self._repair(difference)
@@ -248,20 +247,18 @@ class Comparison:
     def _repair_deferred(self) -> None:
         """Wait for the events of the deferred differences, and repair those that remain once the whole log is applied."""
         deadline = time.monotonic() + EVENT_TIMEOUT_SECONDS
-        while self._late and time.monotonic() < deadline:
-            documents = self._store.documents(self._kind, [difference.aggregate_id for difference in self._late])
-            self._late = [
-                difference for difference, document in zip(self._late, documents, strict=True) if difference.stands_in(document)
+        while self._deferred and time.monotonic() < deadline:
+            documents = self._store.documents(self._kind, [difference.aggregate_id for difference in self._deferred])
+            self._deferred = [
+                deferred for deferred, document in zip(self._deferred, documents, strict=True) if deferred.stands_in(document)
             ]
-            if self._late:
+            if self._deferred:
                 time.sleep(POLL_SECONDS)
-        if self._late and not self._log_is_read():
-            self._report.left_to_events = len(self._late)
+        if self._deferred and not self._log_is_read():
+            self._report.left_to_events = len(self._deferred)
             return
-        for difference in self._late:
+        for difference in self._deferred:
             self._repair(difference)
-
-    # Repairing.
 
     def _require_intact_owners(self) -> None:
         """Raise Unavailable if an owning service has lost its database, or does not know yet whether it has.
@@ -292,7 +289,7 @@ class Comparison:
             repaired = difference.stands_in(document) and not is_evicted
             return replace_document(self._rules.change, document, difference.repaired(document)) if repaired else None
 
-        self._store.merge(self._kind, difference.aggregate_id, decide)
+        self._store.merge(self._kind, difference.aggregate_id, decide)  # Calls `decide` in an optimistic transaction.
         if repaired:
             self._report.repaired += 1
             if self._report.repaired <= NAMED_MAX:
@@ -301,8 +298,8 @@ class Comparison:
 
 def _differences(aggregate_id: str, document: Document, expected: Document) -> list[Difference]:
     parts = sorted(document.keys() | expected.keys())
-    found = [Difference(aggregate_id, part, document.get(part), expected.get(part)) for part in parts]
-    return [difference for difference in found if difference.found != difference.expected]
+    candidates = [Difference(aggregate_id, part, document.get(part), expected.get(part)) for part in parts]
+    return [difference for difference in candidates if difference.found != difference.expected]
 
 
 def describe(report: Report) -> str:

@@ -54,7 +54,7 @@ class Continuity:
     """Checks that a consumer's stored positions still belong to the topics that it reads.
 
     `lost` counts, for each partition, the records that were deleted unread since this process started. The checks use an admin
-    client of their own, because a request of `consumer` would wait behind its Fetch.
+    client of their own, because on the consumer's connection a request would wait until the pending Fetch returns.
     """
 
     def __init__(self, bootstrap_servers: str, group: str, store: PositionsWithIds) -> None:
@@ -67,7 +67,7 @@ class Continuity:
         return f"records were deleted before they were read: {counts}. Restart the worker to clear this" if counts else None
 
     def assigned(self) -> None:
-        """Reconnect after a rebalance, whose cause may be a hanging broker that the admin client would still ask first."""
+        """Call it after a rebalance. A hanging broker may have caused it, so the admin client reconnects to avoid that broker."""
         self._topics.reconnect()
 
     def check_ids(self, consumer: Consumer, partitions: Sequence[Partition], *, is_idle: bool) -> None:
@@ -86,22 +86,24 @@ class Continuity:
         self._checked_at = time.monotonic()
         if missing := names - topics.keys():
             raise TopicChanged(f"the topic {', '.join(sorted(missing))} does not exist any more")
-        replaced, has_moved = set(), False
+        replaced_topics: set[str] = set()
+        has_moved = False
         for partition, (position, stored_id) in self._store.with_ids(partitions).items():
-            topic_id = topics[partition[0]].id
+            topic, _ = partition
+            topic_id = topics[topic].id
             if not stored_id:
-                # No id is stored yet. An existing position stays, and a new one (0) moves to the log's start, which is no loss.
-                start = position or self._offsets(partition).start
+                # Store the id for the first time. Position 0 means a new consumer, which begins at the log's start offset.
+                start = position if position != 0 else self._offsets(partition).start
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
             elif stored_id != topic_id:
-                self._start_over(f"the topic {partition[0]} was replaced, or this is another cluster")
+                self._start_over_if_mirror(f"the topic {topic} was replaced, or this is another cluster")
                 self._store.bind(Step(*partition, position, 0), topic_id)
-                replaced.add(partition[0])
-                what = f"its id was {stored_id} and is {topic_id}; what the former topic had from offset {position} on is lost"
-                log.error("%s-%d is read from its beginning: %s", *partition, what)
-        if replaced:
-            raise TopicChanged(f"the topic {', '.join(sorted(replaced))} was replaced, or this is another cluster")
+                replaced_topics.add(topic)
+                details = f"its id was {stored_id} and is {topic_id}; what the former topic had from offset {position} on is lost"
+                log.error("%s-%d is read from its beginning: %s", *partition, details)
+        if replaced_topics:
+            raise TopicChanged(f"the topic {', '.join(sorted(replaced_topics))} was replaced, or this is another cluster")
         if has_moved:
             raise PositionMoved("new positions begin where their logs begin")
 
@@ -114,18 +116,19 @@ class Continuity:
         offsets = self._offsets(partition)
         if offsets.start <= position <= offsets.stop:
             return
-        self._start_over(f"{partition[0]}-{partition[1]} has offsets {offsets.start} to {offsets.stop}, and not {position}")
+        partition_name = f"{partition[0]}-{partition[1]}"
+        self._start_over_if_mirror(f"{partition_name} has offsets {offsets.start} to {offsets.stop}, and not {position}")
         self._store.skip(Step(*partition, position, offsets.start))
         if position < offsets.start:
             count = offsets.start - position
             self.lost[partition] = self.lost.get(partition, 0) + count
-            what = f"offsets {position} to {offsets.start - 1} were deleted before they were read; raise the topic's retention"
-            log.error("%d records of %s-%d are lost: %s", count, *partition, what)
+            details = f"offsets {position} to {offsets.start - 1} were deleted before they were read; raise the topic's retention"
+            log.error("%d records of %s-%d are lost: %s", count, *partition, details)
         else:
             log.error(
                 "%s-%d ends at %d, before the position %d, and is read from its beginning", *partition, offsets.stop, position
             )
-        raise PositionMoved(f"{partition[0]}-{partition[1]} begins at {offsets.start}")
+        raise PositionMoved(f"{partition_name} begins at {offsets.start}")
 
     def _offsets(self, partition: Partition) -> range:
         """Return the partition's range of offsets. Raises DependencyDown if no broker responds."""
@@ -134,7 +137,7 @@ class Continuity:
         except KafkaException as error:
             raise _no_offsets(partition, error) from error
 
-    def _start_over(self, why: str) -> None:
+    def _start_over_if_mirror(self, why: str) -> None:
         """If the store implements `StartsOver`, empty it and raise TopicChanged. Otherwise do nothing."""
         if isinstance(self._store, StartsOver):
             self._store.start_over()

@@ -91,6 +91,6 @@ class DeadLetters:
             producer.produce(topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error))
             producer.flush(ACKNOWLEDGE_SECONDS)
         except KafkaException as error:
-            found: KafkaError = error.args[0]
-            return found
+            kafka_error: KafkaError = error.args[0]
+            return kafka_error
         return outcome[0] if outcome else KafkaError(KafkaError._TIMED_OUT, "no answer")

@@ -4,6 +4,7 @@ Valkey's own eviction policies would remove positions and indexes as readily as 
 service decides what it can spare. `Evictor` watches the memory, a service's `Policy` chooses the documents, and `EvictingStore`
 removes them. Several workers may do so at once: a document is removed only if it is still the one that was chosen.
 A document's `kind` is its type, such as "article". The `Cutoff` of a kind is a watermark: ids below it may have been evicted.
+An event for an evicted document is skipped, and its id is marked as stale, until the policy reloads the document from its owner.
 """
 
 import json
@@ -29,7 +30,8 @@ STOP, START, FULL = 0.8, 0.9, 0.98
 CHECK_SECONDS, IDLE_CHECK_SECONDS = 0.25, 3.0
 # How long readers assume that Valkey is full after a worker has reported it. The consumer resumes within this time.
 FULL_SECONDS = 10
-# A full Valkey refuses every transaction, even one that only deletes, but it still runs a script with the flag allow-oom.
+# Deletes the documents that are unchanged since `evict` read them, and stores the new cutoff; does nothing if the cutoff has
+# changed. It is a script with allow-oom, because a full Valkey refuses every transaction, even one that only deletes.
 _EVICT = """#!lua flags=allow-oom
 local ask, evicted = cjson.decode(ARGV[1]), 0
 if (redis.call('GET', ask.cutoff_key) or '') ~= ask.former_cutoff then return 0 end
@@ -46,7 +48,7 @@ return evicted
 _MARK_FULL = """#!lua flags=allow-oom
 redis.call('SET', KEYS[1], 1, 'EX', ARGV[1])
 """
-# Unmarks stale ids. It lacks allow-oom on purpose: in a full Valkey, the refreshed documents may not have been stored either.
+# Without allow-oom on purpose: a full Valkey may have refused the refreshed documents, so their ids must stay marked as stale.
 _MARK_FRESH = """#!lua
 for id, score in pairs(cjson.decode(ARGV[1])) do
     if tonumber(redis.call('ZSCORE', KEYS[1], id)) == score then redis.call('ZREM', KEYS[1], id) end
@@ -67,22 +69,22 @@ class EvictingStore(ProjectionStore):
     def generations(self) -> list[Self]:
         """Return stores for the live copy of the projection and for a rebuild's copy, or none if a newer release built it."""
         live = self.live_generation()
-        both = (live, Generation(self._shape, live.number + 1)) if live.shape <= self._shape else ()
-        return [type(self)(self._client, self._name, self._shape, self._apart, generation=generation) for generation in both]
+        copies = (live, Generation(self._shape, live.number + 1)) if live.shape <= self._shape else ()
+        return [type(self)(self._client, self._name, self._shape, self._apart, generation=generation) for generation in copies]
 
     def lowest(self, index: str, skip: int, count: int, keep: int) -> list[tuple[str, int]]:
-        """Return up to `count` ids with their scores, ascending, after the lowest `skip` and without the highest `keep`."""
+        """Return up to `count` (id, score) pairs, ascending. The index's `skip` lowest and `keep` highest are left out."""
         with _guarded():
             key = f"{self._prefix()}:index:{index}"
             stop = min(skip + count, self._client.zcard(key) - keep)
-            found: Any = self._client.zrange(key, skip, stop - 1, withscores=True) if stop > skip else []
-        return [(str(int(member)), int(score)) for member, score in found]
+            entries: Any = self._client.zrange(key, skip, stop - 1, withscores=True) if stop > skip else []
+        return [(str(int(member)), int(score)) for member, score in entries]
 
     def highest_id(self, index: str, score: int) -> int:
         """Return the highest id that has exactly this score, or 0."""
         with _guarded():
-            found: Any = self._client.zrevrangebyscore(f"{self._prefix()}:index:{index}", score, score, 0, 1)
-        return int(found[0]) if found else 0
+            members: Any = self._client.zrevrangebyscore(f"{self._prefix()}:index:{index}", score, score, 0, 1)
+        return int(members[0]) if members else 0
 
     def evict(
         self,
@@ -94,31 +96,30 @@ class EvictingStore(ProjectionStore):
     ) -> int:
         """Remove the documents for which `can_go` is true, and their index entries according to `change`. Return their number.
 
-        The stored cutoff is raised to `cutoff` atomically. If that is None, a later event for the id starts a new document.
+        The stored cutoff is raised to `cutoff` atomically. Without `cutoff` it stays, so a later event may start a new document.
         """
         with _guarded():
             generation = self._current()
-            prefix, documents = f"{self._name}:{generation}", []
-            cutoff_key, keys = (
-                f"{prefix}:cutoff:{kind}",
-                [self._document_keys(generation, kind, aggregate_id) for aggregate_id in aggregate_ids],
-            )
-            former, *texts = cast(
-                "list[str | None]", self._client.mget([cutoff_key, *(document_keys[0] for document_keys in keys)])
-            )
+            prefix = f"{self._name}:{generation}"
+            cutoff_key = f"{prefix}:cutoff:{kind}"
+            keys = [self._document_keys(generation, kind, aggregate_id) for aggregate_id in aggregate_ids]
+            main_keys = [document_keys[0] for document_keys in keys]  # The other keys hold a document's separately stored parts.
+            former_cutoff, *texts = cast("list[str | None]", self._client.mget([cutoff_key, *main_keys]))
+            documents = []
             for aggregate_id, document_keys, text, document in zip(aggregate_ids, keys, texts, reads.parse(texts), strict=True):
                 if document is not None and can_go(document):
-                    document_keys.append(f"{prefix}:{generation.key('event', kind, aggregate_id)}")
+                    document_keys.append(f"{prefix}:{generation.key('event', kind, aggregate_id)}")  # Its last event's offset.
+                    # Replacing the document with an empty one yields the names of all indexes that list it.
                     indexes = [f"{prefix}:index:{index}" for index in replace_document(change, document, {}).places]
                     documents.append({"keys": document_keys, "text": text, "indexes": indexes, "member": _member(aggregate_id)})
             if not documents:
                 return 0
-            if cutoff is not None and (stored := Cutoff.parse(former)):
-                cutoff = Cutoff(max(cutoff.id, stored.id), max(cutoff.score, stored.score))
+            if cutoff is not None and (stored_cutoff := Cutoff.parse(former_cutoff)):
+                cutoff = Cutoff(max(cutoff.id, stored_cutoff.id), max(cutoff.score, stored_cutoff.score))
             arguments = {
                 "documents": documents,
                 "cutoff_key": cutoff_key,
-                "former_cutoff": former or "",
+                "former_cutoff": former_cutoff or "",
                 "cutoff": str(cutoff or ""),
             }
             return int(self._client.eval(_EVICT, 0, json.dumps(arguments, ensure_ascii=False)))
@@ -131,8 +132,8 @@ class EvictingStore(ProjectionStore):
     def stale(self, kind: str, count: int) -> dict[str, float]:
         """Return the ids whose events were skipped because they were evicted, each with the time of the skip, oldest first."""
         with _guarded():
-            found: Any = self._client.zrange(f"{self._prefix()}:stale:{kind}", 0, count - 1, withscores=True)
-        return dict(found)
+            entries: Any = self._client.zrange(f"{self._prefix()}:stale:{kind}", 0, count - 1, withscores=True)
+        return dict(entries)
 
     def mark_fresh(self, kind: str, stale: Mapping[str, float]) -> None:
         """Forget what `stale` has returned, except for the ids that have missed another event since."""
@@ -147,7 +148,7 @@ class Policy(Protocol):
         """Remove some documents."""
 
     def refresh(self, store: EvictingStore) -> bool:
-        """Deal with some stale ids (`EvictingStore.stale`). Raises Unavailable if a service that owns the data is down."""
+        """Reload the documents of some stale ids. Raises Unavailable if a service that owns the data is down."""
 
 
 class Evictor:
@@ -180,6 +181,7 @@ class Evictor:
         share = self._store.memory_share()
         if share >= START and not self._has_warned:
             log.warning("valkey uses %.0f %% of its maxmemory (BOARD_VALKEY_MAXMEMORY); evicting old documents", share * 100)
+        # Hysteresis: both flags turn on at START, and stay on down to STOP. Eviction also ends when the policy has nothing left.
         self._has_warned = share >= (STOP if self._has_warned else START)
         self._is_evicting = share >= (STOP if self._is_evicting else START) and self._policy.evict(self._store)
         if self._is_evicting:

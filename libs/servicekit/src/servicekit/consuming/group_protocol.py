@@ -25,13 +25,11 @@ CLASSIC_SETTINGS: dict[str, str | int] = {
     "session.timeout.ms": CLASSIC_SESSION_TIMEOUT_MS,
     "heartbeat.interval.ms": CLASSIC_SESSION_TIMEOUT_MS // 3,
 }
-# The timeout of a request to the cluster. It is short, because a pending request delays the worker's shutdown.
-ASK_SECONDS = 2.0
+ASK_SECONDS = 2.0  # The timeout of a request to the cluster. It is short, because a pending request delays the worker's shutdown.
 ASK_AGAIN_SECONDS = 60.0
 # After this many refused KIP-848 joins the consumer stays classic, because each attempt costs the group a rebalance.
 REFUSALS_MAX = 2
-# How long to wait for a topic that the broker creates automatically after a Metadata request.
-CREATE_SECONDS = 1.0
+CREATE_SECONDS = 1.0  # How long to wait for a topic that the broker creates automatically after a Metadata request.
 
 
 class GroupProtocol:
@@ -40,22 +38,25 @@ class GroupProtocol:
     def __init__(self, group: str) -> None:
         self.name = CLASSIC
         self._group = group
-        self._given: Mapping[str, Any] = {}
-        self._has_joined = self._was_refused = self._knows_topics = False
+        self._client_settings: Mapping[str, Any] = {}
+        self._has_joined = self._was_refused = self._has_checked_topics = False
         self._refusals = 0
         self._check_at: float | None = None  # When to query the cluster again, or None if the choice is final.
 
     def choose(self, given: Mapping[str, Any]) -> dict[str, str | int]:
         """Return the protocol's settings for a new client, whose other settings are `given`."""
-        self._given, self._has_joined, self._knows_topics, self._check_at = given, False, False, None
+        self._client_settings = given
+        self._has_joined = self._has_checked_topics = False
+        self._check_at = None
         if SETTING in given:
             self.name = str(given[SETTING]).lower()
         elif given.keys() & CLASSIC_SETTINGS.keys() or not prefers_consumer_protocol():
             self.name = CLASSIC
         elif self._was_refused:
-            self.name, self._refusals = CLASSIC, self._refusals + 1
-            # Apache Kafka refuses to convert a group while it has a classic member with our settings. That may be a killed
-            # worker, so try again after its session has expired.
+            self.name = CLASSIC
+            self._refusals += 1
+            # Apache Kafka refuses a KIP-848 join while the group has a classic member with CLASSIC_SETTINGS. That member may be
+            # a killed worker, so try KIP-848 again after its session has expired.
             self._check_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
         else:
             self.name = CONSUMER if self._cluster_offers_kip848(again_seconds=0.0) else CLASSIC
@@ -63,16 +64,16 @@ class GroupProtocol:
         log.info("joining %s with %s=%s", self._group, SETTING, self.name)
         return {SETTING: self.name, **(CLASSIC_SETTINGS if self.name == CLASSIC else {})}
 
-    def assigned(self) -> None:
+    def assigned(self) -> None:  # Called from the rebalance callback, as is `revoked`.
         self._has_joined = True
 
     def is_joining(self) -> bool:
-        """Return whether the consumer is known not to have joined yet. Under KIP-848, an empty assignment is not reported."""
+        """Return whether a classic consumer has yet to join. Under KIP-848 we cannot tell: empty assignments have no callback."""
         return self.name == CLASSIC and not self._has_joined
 
     def revoked(self) -> None:
         """Have the topics checked again, because partitions are also revoked when their topic is deleted."""
-        self._knows_topics = False
+        self._has_checked_topics = False
 
     def check_fatal(self, messages: Iterable[Message]) -> None:
         """Raise KafkaException for a fatal error among the messages, which librdkafka reports only once.
@@ -86,8 +87,8 @@ class GroupProtocol:
 
     def check_topics(self, consumer: Consumer, unassigned: Iterable[str], stop: threading.Event) -> None:
         """Raise KafkaException if a topic is missing. Unlike a classic consumer, one of KIP-848 does not report that itself."""
-        if self.name == CONSUMER and not self._knows_topics:
-            self._knows_topics = True
+        if self.name == CONSUMER and not self._has_checked_topics:
+            self._has_checked_topics = True
             for topic in sorted(unassigned):
                 # The first request may make the broker create the topic, so wait and ask again.
                 if _is_missing(consumer, topic) and not stop.wait(CREATE_SECONDS) and _is_missing(consumer, topic):
@@ -99,11 +100,12 @@ class GroupProtocol:
         return is_due and self._cluster_offers_kip848(ASK_AGAIN_SECONDS)
 
     def _cluster_offers_kip848(self, again_seconds: float) -> bool:
+        """Ask the cluster. If no broker responds, return False, and let `is_outdated` ask again after `again_seconds`."""
         try:
-            security = ClientSecurity.of({name: str(value) for name, value in self._given.items()})
+            security = ClientSecurity.of({name: str(value) for name, value in self._client_settings.items()})
         except SecurityError:
-            return False  # Only librdkafka supports this kind of login.
-        offers = offers_consumer_groups(self._given["bootstrap.servers"], security, ASK_SECONDS)
+            return False  # The query uses our own Kafka client, which lacks this kind of login, so stay classic.
+        offers = offers_consumer_groups(self._client_settings["bootstrap.servers"], security, ASK_SECONDS)
         self._check_at = time.monotonic() + again_seconds if offers is None else None
         return bool(offers)
 

@@ -33,13 +33,13 @@ class TopicMissing(Exception):
 def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float) -> dict[Partition, range]:
     """Return the offset range of each partition of these topics. Raises TopicMissing, or KafkaException if a request fails."""
     metadata = consumer.list_topics(timeout=timeout_seconds)
-    found: dict[Partition, range] = {}
+    ranges: dict[Partition, range] = {}
     for topic in topics:
         if topic not in metadata.topics:
             raise TopicMissing(f"there is no topic {topic}")
         for number in sorted(metadata.topics[topic].partitions):
-            found[topic, number] = range(*consumer.get_watermark_offsets(TopicPartition(topic, number), timeout=timeout_seconds))
-    return found
+            ranges[topic, number] = range(*consumer.get_watermark_offsets(TopicPartition(topic, number), timeout=timeout_seconds))
+    return ranges
 
 
 def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:

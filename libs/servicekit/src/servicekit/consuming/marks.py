@@ -13,7 +13,7 @@ from datetime import datetime
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from servicekit.consuming.positions import Partition
-from servicekit.consuming.records import open_record
+from servicekit.consuming.records import Headers, open_record
 from servicekit.correlation import require_id
 from servicekit.envelope import CONTENT_TYPE, SOURCES, BadEvent, Envelope, UnknownType, encode
 
@@ -24,20 +24,20 @@ FLUSH_SECONDS = 30.0
 
 def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -> dict[Partition, int]:
     """Write the mark into each partition, and return its offsets. Raises KafkaException unless all are acknowledged."""
-    wanted, offsets, errors = list(partitions), {}, []
+    targets = list(partitions)
+    offsets, errors = {}, []
 
-    def reported(error: KafkaError | None, message: Message) -> None:
+    def on_delivery(error: KafkaError | None, message: Message) -> None:
         if error is None:
             offsets[str(message.topic()), int(message.partition() or 0)] = int(message.offset() or 0)
         else:
             errors.append(error)
 
-    for topic, number in wanted:
-        producer.produce(
-            topic, encode(mark), mark.subject.encode(), number, headers=[("content-type", CONTENT_TYPE)], on_delivery=reported
-        )
+    for topic, number in targets:
+        headers: Headers = [("content-type", CONTENT_TYPE)]
+        producer.produce(topic, encode(mark), mark.subject.encode(), number, headers=headers, on_delivery=on_delivery)
     producer.flush(FLUSH_SECONDS)
-    if len(offsets) < len(wanted):
+    if len(offsets) < len(targets):
         raise KafkaException(errors[0] if errors else KafkaError(KafkaError._TIMED_OUT))
     return offsets
 
@@ -47,6 +47,7 @@ def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
 
     A fault is a disagreement between log and database. INCOMPLETE has a `reason`, and its time is when the fault was noticed.
     """
+    # The data's version is 1, the subject is the source itself, and a mark has no aggregate or aggregate version.
     return Envelope(str(uuid.uuid4()), source, mark_type, 1, time, source, None, None, require_id(), dict(data))
 
 
@@ -63,7 +64,7 @@ class Coverage:
         """`start` is the partition's log start offset."""
         self._name, self._start = f"{partition[0]}-{partition[1]}", start
         self._sources = SOURCES.get(partition[0], ())  # The services that publish on this topic.
-        self._begun: dict[tuple[str, str], _MarkAtOffset] = {}  # By source and run, until the ENDED is seen.
+        self._open_republishes: dict[tuple[str, str], _MarkAtOffset] = {}  # BEGANs without an ENDED, by source and run.
         # For each source: the BEGAN of its newest republish that has ended, and its newest INCOMPLETE.
         self._complete_republishes: dict[str, _MarkAtOffset] = {}
         self._incomplete_marks: dict[str, _MarkAtOffset] = {}
@@ -73,14 +74,16 @@ class Coverage:
             mark = open_record(message, TYPES)
         except (UnknownType, BadEvent):
             return
-        found, run = _MarkAtOffset(int(message.offset() or 0), mark), (mark.source, str(mark.data.get("run")))
+        mark_at_offset = _MarkAtOffset(int(message.offset() or 0), mark)
+        republish = (mark.source, str(mark.data.get("run")))
         if mark.type == BEGAN:
-            self._begun[run] = found
+            self._open_republishes[republish] = mark_at_offset
         elif mark.type == INCOMPLETE:
-            self._incomplete_marks[mark.source] = found
-        # An ENDED counts only if its BEGAN was seen. Of republishes that overlap, the one that began last is kept.
-        elif (began := self._begun.pop(run, None)) and began.offset >= self._complete_republishes.get(mark.source, began).offset:
-            self._complete_republishes[mark.source] = began
+            self._incomplete_marks[mark.source] = mark_at_offset
+        elif began := self._open_republishes.pop(republish, None):  # This is an ENDED, which counts only if its BEGAN was seen.
+            previous = self._complete_republishes.get(mark.source)
+            if previous is None or began.offset >= previous.offset:  # Of overlapping republishes, keep the one that began last.
+                self._complete_republishes[mark.source] = began
 
     def safe_cut(self) -> int | None:
         """Return the offset before which no record is needed, or None unless every source has republished."""
@@ -92,7 +95,7 @@ class Coverage:
         """Return why the partition lacks part of the state, or None. `is_replaced` says that its topic was recreated."""
         for source, incomplete in self._incomplete_marks.items():
             began = self._complete_republishes.get(source)
-            # An INCOMPLETE can land after the BEGAN of its own repair, so it counts only if it is later by offset and time.
+            # A republish repairs an INCOMPLETE unless it began earlier by both offset and time: the mark can be written late.
             if began is None or (began.offset < incomplete.offset and began.mark.time < incomplete.mark.time):
                 return f"{self._name} does not have the state of {source}: {incomplete.mark.data.get('reason')}"
         if self.safe_cut() is not None:

@@ -40,6 +40,7 @@ class MissingTopics:
             # Trigger auto-creation: this request carries the consumer's allow.auto.create.topics, but subscribing may not.
             with suppress(KafkaException):
                 consumer.list_topics(name, timeout=0 if stop.is_set() else TIMEOUT_SECONDS)
+        # Creation takes a moment, so wait and ask once more. If that last request fails (None), the first result stands.
         if missing and self._missing_among(missing) and not stop.wait(CREATE_SECONDS):
             still_missing = self._missing_among(missing)
             self._missing = missing if still_missing is None else still_missing
@@ -62,25 +63,25 @@ class MissingTopics:
     def _missing_among(self, names: Sequence[str]) -> list[str] | None:
         """Return the names that are missing, or None if the request fails. The consumer reports outages and missing ACLs."""
         try:
-            found = self._cluster.describe(names) if names else {}
+            existing_topics = self._cluster.describe(names) if names else {}
         except KafkaException as error:
             log.debug("the topics were not checked: %s", error)
             return None
         finally:
             self._asked_at = time.monotonic()
-        return [name for name in names if name not in found]
+        return [name for name in names if name not in existing_topics]
 
 
 def without_unmatched_patterns(messages: Sequence[Message]) -> list[Message]:
     """Drop the errors about regular expressions that match no topic yet. librdkafka keeps watching for a match."""
-    kept = []
+    other_messages = []
     for message in messages:
         error = message.error()
         if error is not None and error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART and _is_pattern(message.topic() or ""):
             log.warning("no topic matches %s yet", message.topic())
         else:
-            kept.append(message)
-    return kept
+            other_messages.append(message)
+    return other_messages
 
 
 def _is_pattern(name: str) -> bool:

@@ -73,8 +73,8 @@ class Projecting:
 
 
 def configured_projection() -> DocumentProjection:
-    made: DocumentProjection = import_string(settings.PROJECTION)()
-    return made
+    projection: DocumentProjection = import_string(settings.PROJECTION)()
+    return projection
 
 
 def live_projection() -> Projecting:

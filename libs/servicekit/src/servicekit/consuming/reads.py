@@ -26,9 +26,10 @@ from servicekit.consuming.positions import Partition
 
 Document = dict[str, Any]
 # `ProjectionStore.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
-# `field` and `other` are a `Reference`, `parts` names the separately stored parts to read, and `fresh` is the generation to use
-# if none is live yet. The members of an index are ids padded with zeros, which `take` strips. After the header, the reply has one
-# column of texts for the documents, one for those that they refer to, and one for each part.
+# `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
+# `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
+# `take` appends a page of an index to `ids` and `scores`, and strips the zeros that pad the ids there. `take_apart` names the
+# header's fields. After the header come the texts of the documents, then of the referenced documents, and then of each part.
 SCRIPT = """
 local ask = cjson.decode(ARGV[1])
 local label = redis.call('GET', ask.name .. ':live') or ask.fresh
@@ -123,16 +124,13 @@ for _, column in ipairs(columns) do
 end
 return table.concat(answer, string.char(30))
 """
-# ASCII's record separator, which cannot occur unescaped in JSON.
-SEPARATOR = "\x1e"
+SEPARATOR = "\x1e"  # ASCII's record separator, which cannot occur unescaped in JSON.
 DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
-# While nothing changes, many requests get the same reply from Valkey. This many parsed replies are cached.
-CACHE_SIZE = 64
+CACHE_SIZE = 64  # While nothing changes, many requests get the same reply from Valkey. This many parsed replies are cached.
 # Longer replies are not cached, because a page of articles with their full texts can have megabytes.
 CACHED_LENGTH_MAX = 1 << 18
-BESIDE_MAX = 20
-# Stored in place of the time at which a partition's end was reached, until that happens for the first time.
-UNREAD = 0
+BESIDE_MAX = 20  # See `Ranking.beside`.
+UNREAD = 0  # Stored in place of the time at which a partition's end was reached, until that happens for the first time.
 
 
 @dataclass(frozen=True)
@@ -143,8 +141,7 @@ class Ranking:
     `beside` names a second index, such as a list's pinned posts, whose first BESIDE_MAX documents are read along.
     """
 
-    # Several indexes are read as one. They must have no document in common.
-    index: str | tuple[str, ...]
+    index: str | tuple[str, ...]  # Several indexes are read as one. They must have no document in common.
     limit: int
     skip: int = 0
     before: str | None = None
@@ -185,12 +182,10 @@ class Found:
 
     id: str
     document: Document | None
-    # The document that it refers to, if the read had a `Reference`.
-    other: Document | None = None
+    other: Document | None = None  # The document that it refers to, if the read had a `Reference`.
     # The topic, partition and offset of its last event, or None if no event has been applied to it.
     event: tuple[str, int, int] | None = None
-    # Its score in the index, if it was found through a `Ranking`.
-    score: int = 0
+    score: int = 0  # Its score in the index, if it was found through a `Ranking`.
 
 
 @dataclass(frozen=True)
@@ -198,19 +193,16 @@ class ReadResult:
     """The documents that `ProjectionStore.read` has found, and how up to date the projection was at that moment."""
 
     found: Sequence[Found]
-    # The number of documents in the whole index, or 0 for a read by ids.
-    total: int
+    total: int  # The number of documents in the whole index, or 0 for a read by ids.
     # False while the projection has an older document format than this release writes, and waits for its rebuild.
     is_current: bool
     last_event_ms: int | None
     # When the consumer was last at the end of each partition, in milliseconds since the Unix epoch.
     ends_ms: dict[Partition, int]
-    # The first documents of the index that `Ranking.beside` names.
-    beside: Sequence[Found] = ()
+    beside: Sequence[Found] = ()  # The first documents of the index that `Ranking.beside` names.
     # The topics with a partition that the consumer has begun, but never read to its end.
     unread_topics: frozenset[str] = frozenset()
-    # None if no document of this kind has been evicted.
-    cutoff: Cutoff | None = None
+    cutoff: Cutoff | None = None  # None if no document of this kind has been evicted.
     # Whether Valkey is full although nothing more can be evicted, so that the projection may be standing still.
     is_full: bool = False
 
@@ -274,10 +266,9 @@ class Reader:
 
 def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
     """Send one command and return its reply. An error closes the connection, and the next command reopens it."""
-    # Behind Sentinel only `connect` looks up the primary, and by default a timeout leaves its late reply for the next command.
-    connection.connect()
+    connection.connect()  # Explicitly, because behind Sentinel only `connect` looks up the primary.
     connection.send_command(*command)
-    return connection.read_response(disconnect_on_error=True)
+    return connection.read_response(disconnect_on_error=True)  # Or the next command could get a reply that had timed out.
 
 
 @lru_cache(CACHE_SIZE)
@@ -287,30 +278,32 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     `shape` is this release's version of the document format. `parts` are the separately stored parts that were requested, and
     `refers` says whether the read had a `Reference`.
     """
-    head, *texts = answer.split(SEPARATOR)
+    header_text, *texts = answer.split(SEPARATOR)
     # Lua encodes an empty list as `{}`, so every object here is an empty list. A missing value is false or an empty string.
-    label, last_event_ms, ends, total, ids, scores, events, wanted, (cutoff, full) = json.loads(head, object_hook=lambda _: [])
-    parsed, count = iter(parse(texts)), len(ids)
-    documents = list(islice(parsed, count))
-    others = list(islice(parsed, count)) if refers else [None] * count
-    apart = [list(islice(parsed, count)) for _ in parts]
-    rows = zip(ids, documents, others, events, scores or [0] * count, *apart, strict=True)
-    found = [
-        Found(aggregate_id, complete(document, parts, rest), other, _event(event), int(float(score)))
-        for aggregate_id, document, other, event, score, *rest in rows
+    header = json.loads(header_text, object_hook=lambda _: [])
+    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full) = header
+    count = len(ids)
+    values = iter(parse(texts))  # Consecutive columns with `count` values each.
+    documents = list(islice(values, count))
+    references = list(islice(values, count)) if refers else [None] * count
+    part_columns = [list(islice(values, count)) for _ in parts]
+    rows = zip(ids, documents, references, events, scores or [0] * count, *part_columns, strict=True)
+    items = [
+        Found(aggregate_id, complete(document, parts, part_values), reference, _event(event), int(float(score)))
+        for aggregate_id, document, reference, event, score, *part_values in rows
     ]
-    ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}  # Flat pairs.
-    # The first `wanted` items are the page. The rest come from the index `Ranking.beside`.
+    ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}  # Name, time, ...
+    # The first `page_size` items are the page. The rest come from the index `Ranking.beside`.
     return ReadResult(
-        found[:wanted],
-        total,
-        Generation.parse(label).shape >= shape,
-        int(last_event_ms) if last_event_ms else None,
-        {partition: moment for partition, moment in ends_ms.items() if moment != UNREAD},
-        found[wanted:],
-        frozenset(topic for (topic, _), moment in ends_ms.items() if moment == UNREAD),
-        Cutoff.parse(cutoff),
-        bool(full),
+        found=items[:page_size],
+        total=total,
+        is_current=Generation.parse(label).shape >= shape,
+        last_event_ms=int(last_event_ms) if last_event_ms else None,
+        ends_ms={partition: moment for partition, moment in ends_ms.items() if moment != UNREAD},
+        beside=items[page_size:],
+        unread_topics=frozenset(topic for (topic, _), moment in ends_ms.items() if moment == UNREAD),
+        cutoff=Cutoff.parse(cutoff),
+        is_full=bool(full),
     )
 
 
@@ -318,20 +311,20 @@ def parse(texts: Sequence[str | None]) -> list[Document | None]:
     """Parse stored documents. A missing or damaged one becomes None, so that it can be restored from its owning service."""
     try:
         # Parsing all of them as one array takes a third of the time. If that fails, they are parsed one by one.
-        found = json.loads(f"[{','.join(text or 'null' for text in texts)}]")
+        values = json.loads(f"[{','.join(text or 'null' for text in texts)}]")
     except ValueError:
-        found = []
+        values = []
     # A damaged text can also leave the array valid but change its length, which would shift the documents after it.
-    if len(found) != len(texts):
+    if len(values) != len(texts):
         return [None] if len(texts) == 1 else [document for text in texts for document in parse([text])]
-    return [value if isinstance(value, dict) else None for value in found]
+    return [value if isinstance(value, dict) else None for value in values]
 
 
 def complete(document: Document | None, parts: Sequence[str], apart: Sequence[Document | None]) -> Document | None:
     """Return the document with those of its separately stored parts that were read."""
     if document is None or not apart:
         return document
-    return document | {part: found for part, found in zip(parts, apart, strict=True) if found is not None}
+    return document | {part: value for part, value in zip(parts, apart, strict=True) if value is not None}
 
 
 @cache

@@ -4,6 +4,7 @@ The live generation keeps being read and updated meanwhile. After the switch, th
 generation and continues from them. Unreadable records and events whose effect fails are left out, without retries. A worker
 starts a rebuild by itself if the stored documents have an older shape (format version) than its release writes.
 A republish is a service publishing its whole state again. Special events (`marks`) tell whether a partition is complete.
+A position is a partition's next offset, stored with the documents. A `Step` moves it by compare-and-set.
 """
 
 import logging
@@ -32,10 +33,8 @@ from servicekit.envelope import BadEvent, NewerVersion, UnknownType
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0
-# The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
-LOCK_SECONDS = 15.0
-# How long the rebuild after a republish waits for another rebuild to end.
-WAIT_SECONDS = 1800.0
+LOCK_SECONDS = 15.0  # The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
+WAIT_SECONDS = 1800.0  # How long the rebuild after a republish waits for another rebuild to end.
 # The backoff between a worker's attempts. It is long, because each attempt reads the whole log.
 RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
 
@@ -86,24 +85,23 @@ def rebuild(
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
             raise RebuildFailed("another rebuild is running")
-        built = live.next_generation()
+        new_store = live.next_generation()
         try:
-            filling = Filling(make_projection(built), progress, stop, lock.reacquire)
-            found = filling.run(bootstrap_servers, topics)
+            filling = Filling(make_projection(new_store), progress, stop, lock.reacquire)
+            result = filling.run(bootstrap_servers, topics)
             replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
             require_complete(bootstrap_servers, filling.coverages, None if is_republished else live, replaced)
         except Exception as error:
-            # After these two errors another rebuild may already write to the same generation.
+            # After a lost lock or a moved position, another rebuild may be writing to this generation, so do not clear it.
             if not isinstance(error, LockError | PositionMoved):
                 with suppress(DependencyDown):
-                    # An incomplete projection may use up the memory that the live one needs.
-                    built.clear()
+                    new_store.clear()  # An incomplete copy may use up the memory that the live one needs.
             if isinstance(error, TopicMissing | NewerVersion | PositionMoved):
                 raise RebuildFailed(str(error)) from error
             raise
-        built.swap()
+        new_store.swap()
         live.clear_others()
-        return found
+        return result
 
 
 def require_complete(
@@ -115,9 +113,9 @@ def require_complete(
     in `replaced` topics belong to the former topic, and are ignored.
     """
     topics = sorted({topic for topic, _ in coverages})
-    # Only partition 0 must show that a replaced topic was republished, because a partition that was added since has no marks.
-    found = (coverage.lack(is_replaced=topic in replaced and number == 0) for (topic, number), coverage in coverages.items())
-    lacks = [lack for lack in found if lack]
+    # A replaced (recreated) topic needs a republish. Look for that only in partition 0: partitions added later have no marks.
+    verdicts = (coverage.lack(is_replaced=topic in replaced and number == 0) for (topic, number), coverage in coverages.items())
+    lacks = [lack for lack in verdicts if lack]
     # Read the positions before the ends. In a log that has lost nothing, no end can then be below its position.
     positions = live.positions([partition for partition in coverages if partition[0] not in replaced]) if live else {}
     with closing(reader(bootstrap_servers, "rebuild")) as consumer:
@@ -143,7 +141,7 @@ class Filling:
         self._projection, self._progress, self._keep_lock = projection, progress, keep_lock
         self._stop = stop or threading.Event()
         self.coverages: dict[Partition, marks.Coverage] = {}
-        self._found = Rebuilt()
+        self._result = Rebuilt()
         self._failed_in_a_row = 0
 
     def run(self, bootstrap_servers: str, topics: Sequence[str]) -> Rebuilt:
@@ -156,22 +154,22 @@ class Filling:
         try:
             ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
             positions = self._projection.store.begin(ranges)
-            for begun, offsets in ranges.items():
-                if begun not in self.coverages:
-                    self.coverages[begun] = marks.Coverage(begun, offsets.start)
-                    self._projection.store.skip(Step(*begun, positions[begun], offsets.start))
-                    positions[begun] = offsets.start
+            for partition, offsets in ranges.items():
+                if partition not in self.coverages:  # No earlier call has read this partition, so begin at its log start offset.
+                    self.coverages[partition] = marks.Coverage(partition, offsets.start)
+                    self._projection.store.skip(Step(*partition, positions[partition], offsets.start))
+                    positions[partition] = offsets.start
             consumer.assign([TopicPartition(*partition, offset) for partition, offset in positions.items()])
-            left = {partition for partition, offsets in ranges.items() if positions[partition] < offsets.stop}
+            unfinished = {partition for partition, offsets in ranges.items() if positions[partition] < offsets.stop}
             received_at = time.monotonic()
-            while left:
+            while unfinished:
                 if self._stop.is_set():
                     raise RebuildFailed("it was asked to stop")
                 messages = read(consumer, POLL_SECONDS)
                 if messages:
                     received_at = time.monotonic()
                 elif time.monotonic() - received_at > TIMEOUT_SECONDS:
-                    raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(left)}")
+                    raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(unfinished)}")
                 self._keep_lock()
                 for message in messages[self._apply_leading(messages, positions) :]:
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
@@ -186,10 +184,10 @@ class Filling:
                     elif step.next != step.expected:
                         self._projection.store.skip(step)
                     positions[partition] = step.next
-                left = {partition for partition in left if positions[partition] < ranges[partition].stop}
-                self._progress(self._found.records, sum(map(len, ranges.values())))
+                unfinished = {partition for partition in unfinished if positions[partition] < ranges[partition].stop}
+                self._progress(self._result.records, sum(map(len, ranges.values())))
             self._projection.store.mark_ends(ranges)
-            return self._found
+            return self._result
         finally:
             consumer.close()
 
@@ -199,14 +197,14 @@ class Filling:
         positions |= batch.positions
         for message in batch.skipped:
             self.coverages[str(message.topic()), int(message.partition() or 0)].take(message)
-        self._found.records += len(batch)
+        self._result.records += len(batch)
         if batch.envelopes:
             self._failed_in_a_row = 0
         return len(batch)
 
     def _apply_record(self, message: Message, step: Step) -> None:
         """Apply one record, or leave it out if it is unreadable or its effect fails. A record of another type may be a mark."""
-        self._found.records += 1
+        self._result.records += 1
         try:
             envelope = open_record(message, self._projection.types)
         except UnknownType:
@@ -232,7 +230,7 @@ class Filling:
             self._failed_in_a_row = 0
 
     def _leave_out(self, step: Step, reason: str) -> None:
-        self._found.left_out.append(f"{step.topic}-{step.partition} offset {step.next - 1}: {reason}")
+        self._result.left_out.append(f"{step.topic}-{step.partition} offset {step.next - 1}: {reason}")
         self._projection.store.skip(step)
 
 
@@ -256,8 +254,8 @@ class Renewal:
                     self._remove_leftover_generations()
                     break
                 log.info("rebuilding the projection, which has an older shape")
-                found = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
-                log.info("rebuilt the projection from %d records", found.records)
+                result = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
+                log.info("rebuilt the projection from %d records", result.records)
             except NewerShape:
                 break
             except (RebuildFailed, DependencyDown, KafkaException) as error:
@@ -265,7 +263,7 @@ class Renewal:
                     log.error("the projection still has an older shape: %s", error)
                 stop.wait(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
                 failures += 1
-        stop.wait()
+        stop.wait()  # A worker's component must not return before the worker stops.
 
     def _remove_leftover_generations(self) -> None:
         """Remove generations that a killed process has left behind."""

@@ -27,13 +27,12 @@ class RedundantRecords:
 
     def __init__(self, bootstrap_servers: str, group: str) -> None:
         self._bootstrap_servers, self._group = bootstrap_servers, group
-        # The client is created when it is needed, because it costs threads and connections.
-        self._topics: Topics | None = None
+        self._topics: Topics | None = None  # The client is created when it is needed, because it costs threads and connections.
 
     def step_over(self, partition: Partition, position: int, messages: Sequence[Message]) -> Step | None:
-        """Return the move of the stored offset that skips `messages`, or None to apply them. They share partition and header."""
+        """Return the position's move past `messages`, which all have the same `redundant-from`, or None to apply them."""
         end = position + len(messages)
-        if [message.offset() for message in messages] != list(range(position, end)):
+        if [message.offset() for message in messages] != list(range(position, end)):  # The normal path handles gaps.
             return None
         self._topics = self._topics or Topics(self._bootstrap_servers, self._group)
         try:

@@ -14,8 +14,7 @@ from confluent_kafka import Message
 
 from servicekit.consuming.positions import Partition
 
-# A shorter delay of `RetryLater` would be a busy loop.
-LATER_MIN_SECONDS = 0.1
+LATER_MIN_SECONDS = 0.1  # A shorter delay of `RetryLater` would be a busy loop.
 # Without a delay of its own, `RetryLater` waits one second at first, and twice as long each time up to this.
 LATER_BACKOFF_MAX_SECONDS = 60.0
 
@@ -103,14 +102,14 @@ class Retries:
         return self._policy.delays[tries.failures - 1] if tries.failures <= len(self._policy.delays) else None
 
     def _postpone(self, tries: _Tries, request: RetryLater) -> float | None:
-        backoff = min(2 ** min(tries.postponements, 32), LATER_BACKOFF_MAX_SECONDS)
+        backoff = min(2 ** min(tries.postponements, 32), LATER_BACKOFF_MAX_SECONDS)  # 32 keeps the power small.
         tries.postponements += 1
-        left = self._policy.later_seconds - tries.postponed_seconds
-        if left <= 0:
+        seconds_left = self._policy.later_seconds - tries.postponed_seconds
+        if seconds_left <= 0:
             return None
-        wanted = max(LATER_MIN_SECONDS, backoff if request.delay is None else request.delay)
-        tries.postponed_seconds += wanted
-        return float(min(wanted, left))
+        delay = max(LATER_MIN_SECONDS, backoff if request.delay is None else request.delay)
+        tries.postponed_seconds += delay
+        return float(min(delay, seconds_left))
 
     def count(self, partition: Partition) -> int:
         """Return how often the event that failed last in this partition was tried."""

@@ -2,7 +2,8 @@
 
 The position (next offset) in the projection's store decides where reading continues. Kafka's committed offset only follows it, so
 that tools can show the lag. It also follows backwards, if the store was emptied, rebuilt or restored. A record is done when its
-effect, or its dead letter, is stored. `crash_points.reach` does nothing, except in tests that kill the process there.
+effect, or its dead letter, is stored. A `Step` is a compare-and-set of one position, and `store.skip` makes one without an
+effect. `crash_points.reach` does nothing, except in tests that kill the process there.
 
 Failures are handled by kind:
 
@@ -58,9 +59,9 @@ BATCH = 200
 POLL_SECONDS = 0.2
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
-# After this long without a record, a poll lasts until the next such check, which saves CPU time. A record still ends it at once.
+# After this many seconds without a record, each poll waits until the next check, to save CPU time. A record ends a poll at once.
 QUIET_SECONDS = 5.0
-# librdkafka counts whole milliseconds, so a wait may end a little before its time.
+# A check may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.
 EARLY_SECONDS = 0.01
 METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS  # How soon new partitions of a topic are found.
 DEAD_IN_A_ROW_MAX = 20
@@ -77,8 +78,7 @@ class Projection(Protocol):
     def store(self) -> Positions:
         """The store of the projection's positions."""
 
-    # Events of other types are skipped, whatever their contents.
-    types: Container[str]
+    types: Container[str]  # Events of other types are skipped, whatever their contents.
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Apply the event, and move the position from `step.expected` to `step.next`, in one transaction.
@@ -106,7 +106,7 @@ def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partiti
 
 
 class TooManyDeadLetters(Exception):
-    """So many records in a row became dead letters that the consumer stops until its process is restarted."""
+    """DEAD_IN_A_ROW_MAX records in a row became dead letters, so the consumer stops until its process is restarted."""
 
 
 class GroupConsumer:
@@ -146,16 +146,16 @@ class GroupConsumer:
         # The partitions that the client has paused because a record of theirs waits for a retry.
         self._paused: set[Partition] = set()
         self._dead_in_a_row = 0
-        self._failures = 0
+        self._failures = 0  # Consecutive failures, for the backoff.
         self._problem: str | None = _NOT_STARTED
-        self.skipped_unknown = 0
+        self.skipped_unknown = 0  # Counts the records whose type has no handler.
         self._next: dict[Partition, int] = {}  # The expected offset of the next record in each assigned partition.
         self._uncommitted: set[Partition] = set()  # Partitions whose position is not committed yet.
-        # Whether an asynchronous commit is in flight. While the coordinator moves, librdkafka queues commits and sends them half
-        # a second apart. So the next commit waits for the response, and then has the latest positions.
+        # Whether an asynchronous commit is in flight. Only one is allowed: while the coordinator moves, librdkafka would queue
+        # the commits and send them half a second apart, with outdated positions.
         self._committing = False
         self._gaps: dict[Partition, int] = {}  # The offset that was last read instead of the expected one, for `_check_gap`.
-        self._lost_the_store = False
+        self._lost_the_store = False  # Whether the store was down during an assignment, so that `_next` has placeholders.
         self._checked_at = 0.0
         self._linger = Linger(BATCH // 2)  # Pauses briefly under steady traffic, so that batches get larger.
         self._read_at = time.monotonic()
@@ -178,8 +178,8 @@ class GroupConsumer:
 
     def warning(self) -> str | None:
         """Return which records wait for a retry and which topics are missing, or None."""
-        found = self._retries.describe(), self._missing.warning() if self._missing is not None else None
-        return "; ".join(filter(None, found)) or None
+        warnings = self._retries.describe(), self._missing.warning() if self._missing is not None else None
+        return "; ".join(filter(None, warnings)) or None
 
     def run(self, stop: threading.Event) -> None:
         """Consume until `stop` is set. After a temporary error, leave the group and join it again with backoff."""
@@ -246,18 +246,18 @@ class GroupConsumer:
         if self._continuity is not None:
             self._continuity.assigned()
         try:
-            stored = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
-            self._uncommitted |= stored.keys()
+            positions = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
+            self._uncommitted |= positions.keys()
         except DependencyDown as error:
             log.warning("no positions: %s", error)
             # The assignment has to be accepted anyway. `_poll_once` then drops what was read, and waits for the store.
             self._lost_the_store = True
-            stored = {(p.topic, p.partition): 0 for p in partitions}
+            positions = {(p.topic, p.partition): 0 for p in partitions}
         for partition in partitions:
-            partition.offset = stored[partition.topic, partition.partition]
-        self._next |= stored
+            partition.offset = positions[partition.topic, partition.partition]
+        self._next |= positions
         consumer.incremental_assign(partitions)
-        log.info("assigned %s", ", ".join(f"{t}-{p} from {offset}" for (t, p), offset in stored.items()) or "nothing")
+        log.info("assigned %s", ", ".join(f"{t}-{p} from {offset}" for (t, p), offset in positions.items()) or "nothing")
 
     def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         """Rebalance callback: commit the positions while this member still owns the partitions, and then forget them."""
@@ -272,10 +272,10 @@ class GroupConsumer:
             self._uncommitted.discard((partition.topic, partition.partition))
             self._at_end.discard((partition.topic, partition.partition))
             self._retries.waiting.pop((partition.topic, partition.partition), None)
-        # librdkafka would keep them paused when they are assigned again.
-        if gone := self._paused - self._next.keys():
-            self._paused -= gone
-            consumer.resume([TopicPartition(*partition) for partition in gone])
+        # Resume the lost partitions, or librdkafka would keep them paused when they are assigned again.
+        if lost_while_paused := self._paused - self._next.keys():
+            self._paused -= lost_while_paused
+            consumer.resume([TopicPartition(*partition) for partition in lost_while_paused])
 
     def _commit(self, consumer: Consumer, partitions: Iterable[Partition], *, asynchronous: bool) -> None:
         """Commit the uncommitted positions of these partitions. An asynchronous commit is skipped while another is in flight."""
@@ -302,8 +302,10 @@ class GroupConsumer:
             self._uncommitted |= failed.keys() & self._next.keys()
 
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
+        """Poll, process the messages and due retries, and commit. Recovers from a moved position and from a store's outage."""
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
-        timeout_seconds = max(POLL_SECONDS, self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0)
+        quiet_seconds = self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0  # Until the next check.
+        timeout_seconds = max(POLL_SECONDS, quiet_seconds)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
         self._protocol.check_fatal(messages)
         if self._missing is not None:
@@ -321,6 +323,7 @@ class GroupConsumer:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
             self._process_or_skip(consumer, messages, stop)
             self._retry_due(consumer, stop)
+            # The client reports an unknown end as a negative offset.
             self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
             self._check_progress(consumer, is_idle=not messages)
         except PositionMoved as error:
@@ -343,7 +346,8 @@ class GroupConsumer:
         for (partition, header), group in groupby(messages, lambda message: (_partition_of(message), header_of(message))):
             if stop.is_set():
                 return
-            run, is_ready = list(group), partition in self._next and partition not in self._retries.waiting
+            run = list(group)
+            is_ready = partition in self._next and partition not in self._retries.waiting
             if header and is_ready and (step := self._redundant.step_over(partition, self._next[partition], run)):
                 self._projection.store.skip(step)
                 self._advance(partition, step.next)
@@ -365,15 +369,15 @@ class GroupConsumer:
         for partition in self._retries.due():
             if stop.is_set():
                 return
-            # The record may be due before its partition was paused, and only resuming fetches the dropped records again.
+            # Pause the partition first if it is not paused yet, because only the resume fetches the dropped records again.
             self._update_pauses(consumer)
             self._process(self._retries.waiting.pop(partition).message)
 
     def _update_pauses(self, consumer: Consumer) -> None:
         """Pause the partitions in which a record waits for its retry, and resume the others at their positions."""
         waiting = set(self._retries.waiting)
-        if begun := waiting - self._paused:
-            consumer.pause([TopicPartition(*partition) for partition in begun])
+        if newly_waiting := waiting - self._paused:
+            consumer.pause([TopicPartition(*partition) for partition in newly_waiting])
         for partition in self._paused - waiting:
             consumer.seek(TopicPartition(*partition, self._next[partition]))
             consumer.resume([TopicPartition(*partition)])
@@ -405,15 +409,17 @@ class GroupConsumer:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
             self._uncommitted |= self._at_end  # `_reposition` explains why a seek needs a commit.
             self._at_end, self._ends_are_uncertain = set(), False
-        store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
-        store.mark_ends(ended)
+        store = self._projection.store
+        finished = self._at_end | (self._caught_up & self._next.keys())
+        store.mark_ends(finished)
         ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
-        if not self._subscribed or not self._protocol.is_joining():
+        if not self._subscribed or not self._protocol.is_joining():  # Time spent on joining the group counts towards a stall.
             # A partition that was read to its end has no lag, even if an open transaction keeps its log end further on.
-            behind = {key for key, at in self._next.items() if at < ends[key]} - self._at_end
-            self._stalls.observe(self._next, has_lag=bool(behind))
+            lagging = {key for key, offset in self._next.items() if offset < ends[key]} - self._at_end
+            self._stalls.observe(self._next, has_lag=bool(lagging))
         if isinstance(store, KeepsProgress):
-            store.note_progress({key: Progress(at, max(at, ends[key]), key in ended) for key, at in self._next.items()})
+            progress = {key: Progress(offset, max(offset, ends[key]), key in finished) for key, offset in self._next.items()}
+            store.note_progress(progress)
         self._caught_up.clear()
 
     def _on_error(self, error: KafkaError) -> None:
@@ -445,16 +451,16 @@ class GroupConsumer:
 
     def _process_batch(self, messages: Sequence[Message]) -> int:
         """Apply the leading records in one transaction if the projection supports that, and return how many they were."""
-        ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
+        positions = {partition: offset for partition, offset in self._next.items() if partition not in self._retries.waiting}
         start_ns = time.time_ns()
-        batch = apply_batch(self._projection, messages, ready)
+        batch = apply_batch(self._projection, messages, positions)
         if batch:
             for partition, position in batch.positions.items():
                 self._advance(partition, position)
             self._at_end -= batch.positions.keys()
             self.skipped_unknown += len(batch.skipped)
             if batch.envelopes:
-                processed_batch(self._group, batch.envelopes, start_ns)
+                processed_batch(self._group, batch.envelopes, start_ns)  # Tracing and metrics.
                 self._dead_in_a_row = 0
             crash_points.reach("consumer.after-effect-before-commit")
         return len(batch)
@@ -467,10 +473,9 @@ class GroupConsumer:
             raise KafkaException(error)
         assert topic is not None and number is not None and offset is not None
         partition = (topic, number)
-        # The partition was revoked after this message was fetched.
-        if partition not in self._next:
+        if partition not in self._next:  # The partition was revoked after this message was fetched.
             return
-        if error is not None:
+        if error is not None:  # The end of the partition.
             self._projection.store.mark_ends([partition])
             self._at_end.add(partition)
             return
@@ -507,7 +512,7 @@ class GroupConsumer:
         with correlated(envelope.correlationid):
             crash_points.reach("consumer.before-effect")
             try:
-                with processing(self._group, envelope):
+                with processing(self._group, envelope):  # Tracing and metrics.
                     self._projection.apply(step, envelope)
             except (PositionMoved, DependencyDown):
                 raise
@@ -543,7 +548,7 @@ class GroupConsumer:
     def _reposition(self, consumer: Consumer) -> None:
         """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""
         stored = self._projection.store.begin(self._next)
-        # Commit even unchanged positions: a seek waits for the pending Fetch, which a commit ends on tinykraft (ADR 0060).
+        # Commit even unchanged positions. A seek waits for the pending Fetch, and a commit makes our broker end it (ADR 0060).
         self._uncommitted |= stored.keys()
         self._retries.waiting = {key: waiting for key, waiting in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False

@@ -33,8 +33,7 @@ from servicekit.consuming.reads import Cutoff, Ranking, ReadResult, Reference
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 2.0
-# How many times a change is tried while other writers keep changing the keys that it watches.
-TRIES_MAX = 20
+TRIES_MAX = 20  # How many times a change is tried while other writers keep changing the keys that it watches.
 YIELD_SECONDS = 0.002
 DELETE_BATCH = 500
 # A rebuild that finds Valkey full waits this long between its tries, for the workers to evict documents.
@@ -62,12 +61,12 @@ Tell = Callable[[Document], Document | None]
 
 def replace_document(change: Callable[[Document], Change], before: Document | None, after: Document) -> Change:
     """Return `change(after)`, extended to leave the indexes that only `before` was in, such as a moved article's old board."""
-    former: Iterable[str] = ()
-    # A damaged document says nothing about its places, and has to be replaced all the same.
+    former_indexes: Iterable[str] = ()
+    # `change` may fail on a damaged document. Its index entries are then unknown, but it is replaced all the same.
     with suppress(LookupError, TypeError, ValueError, AttributeError):
-        former = change(before).places if before else ()
-    made = change(after)
-    return Change(made.document, {**dict.fromkeys(former), **made.places})
+        former_indexes = change(before).places if before else ()
+    new_change = change(after)
+    return Change(new_change.document, {**dict.fromkeys(former_indexes), **new_change.places})
 
 
 def connect(url: str) -> "Redis":
@@ -90,12 +89,12 @@ def _waits_for_eviction(method: _Method) -> _Method:
     """Let a rebuild's write wait a few seconds for room. The live consumer pauses by itself, but a rebuild would be lost."""
 
     @wraps(method)
-    def waiting(self: "ProjectionStore", *arguments: Any, **named: Any) -> Any:
-        for _ in range(TRIES_MAX if self._generation is not None else 0):
+    def waiting(self: "ProjectionStore", *arguments: Any, **keywords: Any) -> Any:
+        for _ in range(TRIES_MAX if self._generation is not None else 0):  # Only a rebuild's store has a `_generation`.
             with suppress(StoreFull):
-                return method(self, *arguments, **named)
+                return method(self, *arguments, **keywords)
             time.sleep(EVICTION_WAIT_SECONDS)
-        return method(self, *arguments, **named)
+        return method(self, *arguments, **keywords)
 
     return cast("_Method", waiting)
 
@@ -130,7 +129,7 @@ class ProjectionStore:
         self._tell = tell
         self._generation = generation
         # The live generation as of the last write. The next write assumes it, and is retried if the pointer has changed.
-        self._known = Generation(shape, 1)
+        self._assumed_live = Generation(shape, 1)
 
     @property
     def _pointer(self) -> str:
@@ -143,11 +142,11 @@ class ProjectionStore:
         """
         with _guarded():
             if self._client.get(self._pointer) is None:
-                former = [Generation(shape, 1) for shape in range(self._shape - 1, OLDEST_SHAPE, -1)]
+                candidates = [Generation(shape, 1) for shape in range(self._shape - 1, OLDEST_SHAPE, -1)]
                 # Releases without shapes stored only the generation's number, under another key.
-                former.append(Generation(OLDEST_SHAPE, int(self._client.get(f"{self._name}:generation") or 1)))
-                found = [generation for generation in former if self._client.exists(f"{self._name}:{generation}:last-event-ms")]
-                self._client.set(self._pointer, str(found[0] if found else Generation(self._shape, 1)), nx=True)
+                candidates.append(Generation(OLDEST_SHAPE, int(self._client.get(f"{self._name}:generation") or 1)))
+                builds = [build for build in candidates if self._client.exists(f"{self._name}:{build}:last-event-ms")]
+                self._client.set(self._pointer, str(builds[0] if builds else Generation(self._shape, 1)), nx=True)
         if self.live_generation().shape > self._shape:
             raise NewerShape
 
@@ -192,21 +191,22 @@ class ProjectionStore:
             for key in keys.values():
                 pipe.setnx(key, 0)
                 pipe.get(key)
-            replies = pipe.execute()
-            begun = [f"{topic}:{number}" for (topic, number), is_new in zip(keys, replies[::2], strict=True) if is_new]
-            if begun:
-                # After Valkey was emptied, the consumer may have marked these ends before it noticed the loss.
-                self._client.hdel(f"{prefix}:ends", *begun)
-                self._mark_unread(f"{prefix}:ends", begun)
+            replies = pipe.execute()  # Two for each partition: whether its key is new, and its position.
+            new_partitions = [f"{topic}:{number}" for (topic, number), is_new in zip(keys, replies[::2], strict=True) if is_new]
+            if new_partitions:
+                # Discard ends that the consumer recorded after Valkey was emptied, but before it noticed the loss.
+                self._client.hdel(f"{prefix}:ends", *new_partitions)
+                self._mark_unread(f"{prefix}:ends", new_partitions)
         return {partition: int(position) for partition, position in zip(keys, replies[1::2], strict=True)}
 
-    def _mark_unread(self, ends_key: str, begun: Sequence[str]) -> None:
-        """Mark the partitions in `begun` as not yet read to their ends, since readers do not know how many a topic has.
+    def _mark_unread(self, ends_key: str, new_partitions: Sequence[str]) -> None:
+        """Mark new partitions ("topic:number") as not yet read to their ends. Readers could not tell that they exist otherwise.
 
-        If partition 0 was read to its end, these were added to the topic later. They start empty, and so need no mark.
+        If the topic's partition 0 was read to its end, the new partition was added later. It starts empty, and so needs no mark.
         """
-        for name in begun:
-            if int(cast("str | None", self._client.hget(ends_key, f"{name.rpartition(':')[0]}:0")) or 0) == reads.UNREAD:
+        for name in new_partitions:
+            topic, _, _ = name.rpartition(":")
+            if int(cast("str | None", self._client.hget(ends_key, f"{topic}:0")) or 0) == reads.UNREAD:
                 self._client.hsetnx(ends_key, name, str(reads.UNREAD))
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
@@ -215,8 +215,8 @@ class ProjectionStore:
             return {}
         with _guarded():
             prefix = self._prefix()
-            found = self._client.mget([self._position_key(prefix, partition) for partition in partitions])
-        return {partition: int(text) if text is not None else None for partition, text in zip(partitions, found, strict=True)}
+            texts = self._client.mget([self._position_key(prefix, partition) for partition in partitions])
+        return {partition: int(text) if text is not None else None for partition, text in zip(partitions, texts, strict=True)}
 
     @_waits_for_eviction
     def apply(self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int) -> None:
@@ -245,24 +245,26 @@ class ProjectionStore:
     ) -> Document | None:
         """Run `_attempt` until no other writer has changed the watched keys meanwhile, and return the resulting document."""
         with _guarded():
-            for tried in range(TRIES_MAX):
+            for attempt in range(TRIES_MAX):
                 with self._client.pipeline(transaction=True) as pipe:
                     try:
                         return self._attempt(pipe, aggregate, decide, step, event_ms)
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
-                        time.sleep(random.random() * YIELD_SECONDS * tried)
+                        time.sleep(random.random() * YIELD_SECONDS * attempt)
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
     def _attempt(
         self, pipe: "Pipeline", aggregate: tuple[str, str] | None, decide: Decide | None, step: Step | None, event_ms: int | None
     ) -> Document | None:
-        """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated."""
-        generation = self._generation or self._known
+        """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated.
+
+        `aggregate` is (kind, id), and None for `skip`. `step` is the move of the position, and None for `merge`.
+        """
+        generation = self._generation or self._assumed_live
         prefix = f"{self._name}:{generation}"
         moves = step is not None and not step.is_repeated  # A replayed dead letter leaves the position alone.
-        # The consumer changes the position with each record, so a replay or a merge must not watch it. They name the pointer in
-        # its place, which is watched anyway.
+        # A replay or a merge must not watch the position, which changes with each record. The pointer serves as a dummy key.
         position_key = self._position_key(prefix, (step.topic, step.partition)) if step is not None and moves else self._pointer
         document_keys = self._document_keys(generation, *aggregate) if aggregate is not None else []
         kind, aggregate_id = aggregate or ("", "")
@@ -270,19 +272,20 @@ class ProjectionStore:
         # While watching, commands return their results at once.
         replies = cast("list[str | None]", pipe.mget(self._pointer, position_key, f"{prefix}:cutoff:{kind}", *document_keys))
         pointer, position, cutoff, *texts = replies
-        self._known = self._parse_pointer(pointer)
-        if self._generation is None and self._known.shape > self._shape:
+        self._assumed_live = self._parse_pointer(pointer)
+        if self._generation is None and self._assumed_live.shape > self._shape:
             raise NewerShape
-        if self._generation is None and self._known != generation:
+        if self._generation is None and self._assumed_live != generation:
             raise WatchError("the projection was swapped")
         if step is not None and moves and (position is None or int(position) != step.expected):
             raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
         document = self._join(texts) if texts else None
         is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
-        change = decide(document) if decide is not None and not (is_evicted and step is not None) else None
+        skips_event = is_evicted and step is not None
+        change = decide(document) if decide is not None and not skips_event else None
         pipe.multi()
-        if is_evicted and (step is not None or change is not None):
-            # A document that a merge brings back is stale too, because it may predate an event that was passed over.
+        if skips_event or (is_evicted and change is not None):
+            # A document that a merge brings back is stale too, because it may predate an event that was skipped.
             pipe.zadd(f"{prefix}:stale:{kind}", {aggregate_id: time.time_ns() // 1000})
         if change is not None and aggregate is not None:
             self._write(pipe, generation, aggregate, document or {}, change)
@@ -291,12 +294,12 @@ class ProjectionStore:
             if event_ms is not None:
                 pipe.set(f"{prefix}:last-event-ms", event_ms)
         if step is not None and aggregate is not None and (change is not None or document is not None):
-            # Store the address of the aggregate's last event, even if a merge had already made its change. A replayed event is
-            # rarely the last, so it does not overwrite an address.
+            # Store where in Kafka the aggregate's last event is, even if a merge had already made the event's change. A replayed
+            # event is rarely the last, so it does not overwrite a stored address.
             address = f"{step.topic}:{step.partition}:{step.next - 1}"
             pipe.set(f"{prefix}:{generation.key('event', *aggregate)}", address, nx=step.is_repeated)
-            if change is not None or not step.is_restated:
-                self._publish(pipe, aggregate[1], change.document if change is not None else document or {})
+            if change is not None or not step.is_restated:  # A republished state that changes nothing is no news.
+                self._publish(pipe, aggregate_id, change.document if change is not None else document or {})
         pipe.execute()
         return change.document if change is not None else document
 
@@ -315,11 +318,11 @@ class ProjectionStore:
         else:
             pipe.delete(document_key, f"{self._name}:{generation}:{generation.key('event', *aggregate)}")
         for part, key in zip(self._apart, apart_keys, strict=True):
-            found = change.document.get(part)
-            if found is None:
+            content = change.document.get(part)
+            if content is None:
                 pipe.delete(key)
-            elif found != before.get(part):
-                pipe.set(key, _text(found))
+            elif content != before.get(part):
+                pipe.set(key, _text(content))
         member = _member(aggregate[1])
         for index, score in change.places.items():
             index_key = f"{self._name}:{generation}:index:{index}"
@@ -372,7 +375,7 @@ class ProjectionStore:
             keys = [key for aggregate_id in aggregate_ids for key in self._document_keys(generation, kind, aggregate_id)]
             texts = cast("list[str | None]", self._client.mget(keys))
         size = 1 + len(self._apart)
-        return [self._join(texts[first : first + size]) for first in range(0, len(texts), size)]
+        return [self._join(texts[start : start + size]) for start in range(0, len(texts), size)]
 
     def cutoff(self, kind: str) -> Cutoff | None:
         """Return how far the documents of this kind have been evicted, or None if none was."""
@@ -385,15 +388,16 @@ class ProjectionStore:
             return int(self._client.zlexcount(f"{self._prefix()}:index:{index}", f"[{_member(str(lowest_id))}", "+"))
 
     def drop_parts(self, part: str, kind: str, index: str, keep: int) -> int:
-        """Delete the separately stored `part` of all documents older (by id) than the index's top `keep`. Return the count."""
+        """Delete the separately stored `part` of each document with a lower id than the index's `keep`-th. Return the count."""
         with _guarded():
             prefix = self._prefix()
             last = cast("list[str]", self._client.zrevrange(f"{prefix}:index:{index}", keep - 1, keep - 1))
             if not last:
                 return 0
-            oldest, dropped = int(last[0]), 0
+            oldest_kept_id = int(last[0])
+            dropped = 0
             for key in self._client.scan_iter(match=f"{prefix}:{part}:{kind}:*", count=DELETE_BATCH):
-                if int(key.rpartition(":")[2]) < oldest:
+                if int(key.rpartition(":")[2]) < oldest_kept_id:  # A key ends with its document's id.
                     dropped += self._client.unlink(key)
         return dropped
 
@@ -405,8 +409,8 @@ class ProjectionStore:
         with _guarded():
             prefix = f"{self._prefix()}:document:{kind}:"
             reply = self._client.scan(int(cursor or 0), match=f"{prefix}*", count=count)
-        following, keys = cast("tuple[int, list[str]]", reply)
-        return [key.removeprefix(prefix) for key in keys], str(following) if following else None
+        next_cursor, keys = cast("tuple[int, list[str]]", reply)
+        return [key.removeprefix(prefix) for key in keys], str(next_cursor) if next_cursor else None
 
     def misplaced(self, kind: str, changes: Mapping[str, Change]) -> set[str]:
         """Return the ids whose stored document equals the one in `changes`, but has other places in the indexes."""
@@ -421,12 +425,12 @@ class ProjectionStore:
                 for index in change.places:
                     pipe.zscore(f"{self._name}:{generation}:index:{index}", _member(aggregate_id))
             replies = iter(pipe.execute())
-        found = set()
+        misplaced_ids = set()
         for aggregate_id, change in changes.items():
             texts, scores = next(replies), {index: next(replies) for index in change.places}
             if self._join(texts) == change.document and scores != change.places:
-                found.add(aggregate_id)
-        return found
+                misplaced_ids.add(aggregate_id)
+        return misplaced_ids
 
     def note(self, name: str, value: Document) -> None:
         """Store metadata about the projection. It belongs to no generation, so it survives a rebuild."""
@@ -458,18 +462,18 @@ class ProjectionStore:
 
     def next_generation(self) -> "ProjectionStore":
         """Return a store for the generation after the live one, cleared of what an aborted rebuild may have left."""
-        built = self.generation(Generation(self._shape, self.live_generation().number + 1))
-        built.clear()
-        return built
+        new_store = self.generation(Generation(self._shape, self.live_generation().number + 1))
+        new_store.clear()
+        return new_store
 
     @_waits_for_eviction
     def swap(self) -> Generation:
         """Make this store's generation the live one, and return the previous one."""
         assert self._generation is not None
-        before = self.live_generation()
+        previous = self.live_generation()
         with _guarded():
             self._client.set(self._pointer, str(self._generation))
-        return before
+        return previous
 
     def clear(self) -> None:
         assert self._generation is not None

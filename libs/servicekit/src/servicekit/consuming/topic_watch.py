@@ -41,27 +41,27 @@ class TopicWatch(Periodic):
         self.check()
 
     def on_error(self, error: Exception) -> None:
-        # The consumer already reports outages.
-        log.debug("the topics were not checked: %s", error)
+        log.debug("the topics were not checked: %s", error)  # The consumer already reports outages.
 
     def check(self) -> None:
         """Check the topics' partitions and ids. Raises KafkaException if the cluster does not respond, or the store's errors."""
-        needed = Counter(topic for topic, _ in self._partitions)
-        found = self._topics.describe(needed)
-        problem = "; ".join(text for name, count in needed.items() if (text := _problem_of(name, count, found.get(name)))) or None
+        partition_counts = Counter(topic for topic, _ in self._partitions)
+        existing_topics = self._topics.describe(partition_counts)
+        problems = [_problem_of(name, count, existing_topics.get(name)) for name, count in partition_counts.items()]
+        problem = "; ".join(filter(None, problems)) or None
         if problem is not None and problem != self._problem:
             log.error("%s", problem)
         self._problem = problem
-        known = self._store.noted(NOTE) or {}
-        for name, topic in found.items():
-            if known.get(name, topic.id) != topic.id:
+        stored_ids = self._store.noted(NOTE) or {}
+        for name, topic in existing_topics.items():
+            if stored_ids.get(name, topic.id) != topic.id:  # The topic was recreated.
                 self._store.note(REPLACED, (self._store.noted(REPLACED) or {}) | {name: topic.id})
-                self._rewind(name, max(topic.partitions, needed[name]))
+                self._rewind(name, max(topic.partitions, partition_counts[name]))
                 log.error(
                     "the topic %s was replaced, and is read from its beginning; a rebuild would lack its former events", name
                 )
-        ids = known | {name: topic.id for name, topic in found.items()}
-        if ids != known:
+        ids = stored_ids | {name: topic.id for name, topic in existing_topics.items()}
+        if ids != stored_ids:
             self._store.note(NOTE, ids)
 
     def _rewind(self, name: str, partitions: int) -> None:
@@ -73,8 +73,8 @@ class TopicWatch(Periodic):
 
 def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[str]:
     """Return the topics that were recreated since this projection first read them. Raises DependencyDown if Valkey is down."""
-    known, noticed = store.noted(NOTE) or {}, store.noted(REPLACED) or {}
-    return {name for name, topic in found.items() if name in noticed or known.get(name, topic.id) != topic.id}
+    stored_ids, replaced_earlier = store.noted(NOTE) or {}, store.noted(REPLACED) or {}
+    return {name for name, topic in found.items() if name in replaced_earlier or stored_ids.get(name, topic.id) != topic.id}
 
 
 def _problem_of(name: str, partitions: int, topic: Topic | None) -> str | None:

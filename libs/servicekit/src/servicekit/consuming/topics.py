@@ -34,11 +34,11 @@ def list_offsets(
     # For ListOffsets, librdkafka takes leaders and their epochs from its cache, and does not refresh that when the request is
     # refused. After an election, every request would fail until the cache has expired. DescribeTopics refreshes it.
     names = TopicCollection(sorted({topic for topic, _ in partitions}))
-    for described in admin.describe_topics(names, request_timeout=timeout_seconds).values():
-        described.result()
+    for description in admin.describe_topics(names, request_timeout=timeout_seconds).values():
+        description.result()
     wanted = {TopicPartition(*partition): spec for partition in partitions}
     futures = admin.list_offsets(wanted, isolation_level=isolation_level, request_timeout=timeout_seconds)
-    offsets = {(asked.topic, asked.partition): int(future.result().offset) for asked, future in futures.items()}
+    offsets = {(request.topic, request.partition): int(future.result().offset) for request, future in futures.items()}
     for (topic, number), offset in offsets.items():
         # librdkafka reports a leader that it cannot reach with the offset -1001, and without an error.
         if offset < 0:
@@ -57,8 +57,7 @@ class Topics:
                 "client.id": client_id,
                 "reconnect.backoff.max.ms": 1000,
                 **kafka_config.for_producer(),
-                # The consumer next to it logs the same trouble with brokers.
-                "log_level": 0,
+                "log_level": 0,  # The consumer next to it logs the same trouble with brokers.
             }
         )
 
@@ -73,7 +72,7 @@ class Topics:
             return self._existing(futures)
 
     def _existing(self, futures: Mapping[str, "Future[Any]"]) -> dict[str, Topic]:
-        found = {}
+        topics = {}
         for name, future in futures.items():
             try:
                 topic = future.result()
@@ -82,8 +81,8 @@ class Topics:
                     raise
             else:
                 has_id = topic.topic_id.get_most_significant_bits() or topic.topic_id.get_least_significant_bits()
-                found[name] = Topic(str(topic.topic_id) if has_id else self._cluster_id(), len(topic.partitions))
-        return found
+                topics[name] = Topic(str(topic.topic_id) if has_id else self._cluster_id(), len(topic.partitions))
+        return topics
 
     def offsets(self, topic: str, number: int) -> range:
         """Return a partition's range of offsets. Raises KafkaException if the request fails."""

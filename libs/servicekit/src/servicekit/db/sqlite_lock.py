@@ -15,8 +15,7 @@ from pathlib import Path
 
 from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 
-# The same as the lock timeout on PostgreSQL.
-WAIT_SECONDS = 10.0
+WAIT_SECONDS = 10.0  # The same as the lock timeout on PostgreSQL.
 
 
 class _Queue:
@@ -37,6 +36,7 @@ class _Queue:
             return False
         self._head_since = time.monotonic()
         try:
+            # A duplicate descriptor shares the lock, and stays valid if the caller gives up and closes its file.
             waiter = threading.Thread(target=self._wait, args=(os.dup(descriptor),), name="sqlite write lock", daemon=True)
             waiter.start()
         except (OSError, RuntimeError):

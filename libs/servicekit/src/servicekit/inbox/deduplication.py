@@ -20,22 +20,24 @@ def _digest(envelope: Envelope, *topic: str) -> str:
 def note(envelope: Envelope) -> str | None:
     """Record the event. Returns the key of its new row, or None if the event is known.
 
-    Ids are unique only per source (publisher). The key is the id, or a hash of source and id if the id is too long or taken.
+    Ids are unique only per source (publisher). The key is the id, or a digest of source and id if the id is too long or taken.
     """
-    digest, source = _digest(envelope), {"source": envelope.source}
-    if len(envelope.id) <= EVENT_ID_MAX and not exists(digest):
-        row, is_new = _events().get_or_create(event_id=envelope.id, defaults=source)
+    digest = _digest(envelope)
+    defaults = {"source": envelope.source}
+    if len(envelope.id) <= EVENT_ID_MAX and not exists(digest):  # An event that is stored under its digest is a duplicate.
+        row, is_new = _events().get_or_create(event_id=envelope.id, defaults=defaults)
         # Rows of earlier releases have an empty source, which matches any. If another source has this id, use the digest.
         if row.source in ("", envelope.source):
             return envelope.id if is_new else None
-    return digest if _events().get_or_create(event_id=digest, defaults=source)[1] else None  # [1]: whether it is new.
+    _, is_new = _events().get_or_create(event_id=digest, defaults=defaults)
+    return digest if is_new else None
 
 
 def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
     """Do `note` for each event. Usually all of them are new, and that takes only two statements."""
     ids = {envelope.id for envelope in envelopes if len(envelope.id) <= EVENT_ID_MAX}
     if len(ids) < len(envelopes) or _events().filter(event_id__in=[*ids, *map(_digest, envelopes)]).exists():
-        return [note(envelope) for envelope in envelopes]
+        return [note(envelope) for envelope in envelopes]  # An id is too long, repeated in the batch, or already stored.
     _events().bulk_create(ConsumedEvent(event_id=envelope.id, source=envelope.source) for envelope in envelopes)
     return [envelope.id for envelope in envelopes]
 

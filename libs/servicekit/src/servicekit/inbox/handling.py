@@ -69,17 +69,17 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
 
     def register(handler: H) -> H:
         check_handler(handler)
-        named = topic_of(event_type, topic)
-        _topics.add(named)
-        _handlers.setdefault(event_type, []).append(Subscription(handler, named))
+        topic_name = topic_of(event_type, topic)
+        _topics.add(topic_name)
+        _handlers.setdefault(event_type, []).append(Subscription(handler, topic_name))
         return handler
 
     return register
 
 
-def _matches(named: str | None, topic: str) -> bool:
-    """Return whether a handler's topic `named` covers `topic`. As in librdkafka, a leading ^ makes a regular expression."""
-    return named is None or named == topic or (named.startswith("^") and re.search(named, topic) is not None)
+def _matches(pattern: str | None, topic: str) -> bool:
+    """Return whether a handler's topic `pattern` covers `topic`. As in librdkafka, a leading ^ makes a regular expression."""
+    return pattern is None or pattern == topic or (pattern.startswith("^") and re.search(pattern, topic) is not None)
 
 
 class Inbox:
@@ -92,7 +92,7 @@ class Inbox:
         self.topics = sorted(topics)
 
     def reads(self, topic: str) -> bool:
-        return any(_matches(named, topic) for named in self.topics)
+        return any(_matches(pattern, topic) for pattern in self.topics)
 
     def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
         """Return the subscriptions that get this type on this topic, or on any topic if `topic` is None.
@@ -100,13 +100,13 @@ class Inbox:
         A topic that no handler of any type has named is treated like None, so that its events are not dropped. A project's tests
         make such topics up, and librdkafka reads some regular expressions differently than Python.
         """
-        found = [
+        type_subscriptions = [
             subscription if isinstance(subscription, Subscription) else Subscription(subscription)
             for subscription in self._handlers[event_type]
         ]
         return [
             subscription
-            for subscription in found
+            for subscription in type_subscriptions
             if topic is None or _matches(subscription.topic, topic) or not self.reads(topic)
         ]
 
@@ -117,24 +117,25 @@ class Inbox:
     def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
         """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
-        is_in_handler, committed = False, list[bool]()
-        # A callback tells whether the commit has happened. It is left out inside a test's transaction, which never commits, and
-        # where the test may count its handlers' callbacks.
-        commits = not connections[database()].in_atomic_block
+        is_in_handler = False
+        # An on_commit callback appends to `committed`, which tells a failed transaction from a failed callback of a handler.
+        # Inside a test's transaction ours is not registered: nothing commits there, and the test may count the callbacks.
+        committed: list[bool] = []
+        is_outermost = not connections[database()].in_atomic_block
         with guarded(is_in_handler=lambda: is_in_handler), lock:  # Turns a database outage into DependencyDown.
             try:
                 with transaction.atomic(using=database()):
-                    if commits:
+                    if is_outermost:
                         transaction.on_commit(lambda: committed.append(True), using=database())
-                    # During a rebalance two workers may update the same positions. The same order prevents a deadlock.
+                    # Advance the positions in sorted order, or two workers could deadlock on them during a rebalance.
                     self.store.take_all(sorted(steps, key=lambda step: (step.topic, step.partition)))
                     before_handlers.send(type(self), envelopes=envelopes)
-                    work, keys = self._claim(envelopes)
+                    calls, keys = self._claim(envelopes)
                     is_in_handler = True
-                    for envelope, handler in work:
+                    for envelope, handler in calls:
                         with correlated(envelope.correlationid):
                             call(handler, envelope)
-                    if keys:
+                    if keys:  # Any one of the new rows shows whether the transaction has survived the handlers.
                         _check_transaction(keys[0])
             except Exception:
                 if not committed:
@@ -146,25 +147,27 @@ class Inbox:
     def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
         """Record the events as handled. Return the calls that are to be made, and the keys of the new rows."""
         # An event without a handler for this topic is not recorded, since it may still arrive on a topic that has one.
-        wanted = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
-        new_keys = deduplication.note_all(wanted) if len(wanted) > 1 else list(map(deduplication.note, wanted))
-        work, keys = list[tuple[Envelope, Handler]](), [key for key in new_keys if key is not None]
-        for envelope, key in zip(wanted, new_keys, strict=True):
-            # `of_type` has all subscriptions to the event's type, and `of_topic` only those for the topic that it came from.
-            of_type, of_topic = self.subscriptions(envelope.type), self.subscriptions(envelope.type, envelope.topic)
-            due = of_topic if key is not None else []  # A key of None means that the event is a duplicate.
-            if len(of_topic) < len(of_type):
-                # The same event may arrive on several topics, and each of their handlers gets it once.
-                done = deduplication.noted_topics(envelope, {sub.topic for sub in of_type if sub.topic})
+        events = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
+        new_keys = deduplication.note_all(events) if len(events) > 1 else list(map(deduplication.note, events))
+        keys = [key for key in new_keys if key is not None]
+        calls: list[tuple[Envelope, Handler]] = []
+        for envelope, key in zip(events, new_keys, strict=True):
+            type_subs = self.subscriptions(envelope.type)
+            topic_subs = self.subscriptions(envelope.type, envelope.topic)
+            due_subs = topic_subs if key is not None else []  # A key of None means that the event is a duplicate.
+            if len(topic_subs) < len(type_subs):
+                # This type also has handlers on other topics, and each must get the event once. So it is recorded per topic too.
+                handled_topics = deduplication.noted_topics(envelope, {sub.topic for sub in type_subs if sub.topic})
                 # The event is known from another topic, so only the handlers that have not had it there are due.
-                if done and key is None:
-                    served = [sub.handler for sub in of_type if sub.topic in done]
-                    due = [sub for sub in of_topic if sub.topic and sub.handler not in served]
-                keys += [deduplication.note_topic(envelope, named) for named in {sub.topic for sub in due} - done if named]
-            # A handler may be registered twice, or with two names that both match this topic.
-            handlers = [sub.handler for sub in due]
-            work += [(envelope, handler) for at, handler in enumerate(handlers) if handler not in handlers[:at]]
-        return work, keys
+                if handled_topics and key is None:
+                    past_handlers = [sub.handler for sub in type_subs if sub.topic in handled_topics]
+                    due_subs = [sub for sub in topic_subs if sub.topic and sub.handler not in past_handlers]
+                new_topics = {sub.topic for sub in due_subs} - handled_topics
+                keys += [deduplication.note_topic(envelope, topic) for topic in new_topics if topic]
+            # Call each handler once, even if it is registered twice, or with two names that both match this topic.
+            handlers = [sub.handler for sub in due_subs]
+            calls += [(envelope, handler) for index, handler in enumerate(handlers) if handler not in handlers[:index]]
+        return calls, keys
 
 
 class BatchInbox(Inbox):

@@ -70,14 +70,15 @@ class Letters:
         """Yield the letters that were neither replayed nor dropped. Those of one key come in the order in which they failed."""
         with guarded():
             # A handler may name a regular expression. The stored positions tell which topics it has matched.
-            read = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
-            closed = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
-        topics = {topic for topic in read.union(self._inbox.topics) if self._inbox.reads(topic) and not topic.startswith("^")}
+            consumed_topics = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
+            closed_digests = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
+        names = consumed_topics.union(self._inbox.topics)
+        topics = {topic for topic in names if self._inbox.reads(topic) and not topic.startswith("^")}
         original_topics = {dead_letter_topic(topic, self._group): topic for topic in topics}
         try:
             for message in self._read(self._ranges(sorted(original_topics))):
                 letter = _letter(message, original_topics[str(message.topic())])
-                if letter.digest not in closed:
+                if letter.digest not in closed_digests:
                     yield letter
         except KafkaException as error:
             raise DependencyDown(f"the dead letters cannot be read from {self._bootstrap_servers}: {error}") from error
@@ -85,8 +86,8 @@ class Letters:
     def _ranges(self, names: list[str]) -> dict[Partition, range]:
         """Return the offsets of the partitions that have letters. A topic may not exist before its first letter."""
         cluster = Topics(self._bootstrap_servers, "dead-letters")
-        found = cluster.describe(names) if names else {}
-        partitions = [(name, number) for name, topic in found.items() for number in range(topic.partitions)]
+        topics = cluster.describe(names) if names else {}
+        partitions = [(name, number) for name, topic in topics.items() for number in range(topic.partitions)]
         return {partition: offsets for partition in partitions if (offsets := cluster.offsets(*partition))}
 
     def _read(self, ranges: dict[Partition, range]) -> Iterator[Message]:

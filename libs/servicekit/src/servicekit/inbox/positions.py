@@ -35,16 +35,16 @@ class TablePositions:
         return {(row.topic, row.partition): row.next for row in rows}
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
-        found = self.with_ids(partitions)
-        return {partition: found[partition][0] if partition in found else None for partition in partitions}
+        entries = self.with_ids(partitions)
+        return {partition: entries[partition][0] if partition in entries else None for partition in partitions}
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         # Each position comes with its topic's id. An idle worker asks every second, and plain SQL is much cheaper than the ORM.
         with guarded(), connections[database()].cursor() as cursor:
             cursor.execute("SELECT p.topic, p.partition, p.next, p.topic_id FROM consumed_position p")
             rows = cursor.fetchall()
-        found = {(topic, number): (position, topic_id) for topic, number, position, topic_id in rows}
-        return {partition: found[partition] for partition in partitions if partition in found}
+        entries = {(topic, number): (position, topic_id) for topic, number, position, topic_id in rows}
+        return {partition: entries[partition] for partition in partitions if partition in entries}
 
     def take(self, step: Step, **changes: str) -> None:
         """Move the position from `step.expected` to `step.next`, and set `changes`. Raises PositionMoved if another is stored.

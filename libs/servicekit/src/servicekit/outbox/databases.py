@@ -29,18 +29,18 @@ SETTING = "OUTBOX_DATABASES"
 def aliases() -> tuple[str, ...]:
     """Return the aliases of the databases with an outbox: OUTBOX_DATABASES, or else those that the routers write to.
 
-    With the setting REPUBLISH (checking Kafka against the database), only the default database has one. Raises
+    A service with the setting REPUBLISH compares Kafka with its default database, so only that one has an outbox. Raises
     ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH, or if the routers allow no outbox.
     """
-    named, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
-    if named is None:
-        named = [DEFAULT_DB_ALIAS] if republishes else _routed()
-    elif not isinstance(named, list | tuple) or not named or not all(alias in list(connections) for alias in named):
-        raise ImproperlyConfigured(f"{SETTING} must be a list of names in DATABASES ({', '.join(connections)}), found {named!r}")
-    found = tuple(dict.fromkeys(named))
-    if republishes and found != (DEFAULT_DB_ALIAS,):
+    names, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
+    if names is None:
+        names = [DEFAULT_DB_ALIAS] if republishes else _routed()
+    elif not isinstance(names, list | tuple) or not names or not all(alias in list(connections) for alias in names):
+        raise ImproperlyConfigured(f"{SETTING} must be a list of names in DATABASES ({', '.join(connections)}), found {names!r}")
+    unique_names = tuple(dict.fromkeys(names))
+    if republishes and unique_names != (DEFAULT_DB_ALIAS,):
         raise ImproperlyConfigured(f'REPUBLISH compares the log with the default database alone; set {SETTING} = ["default"]')
-    return found
+    return unique_names
 
 
 def main() -> str:
@@ -57,7 +57,7 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
     """Return the alias of the caller's transaction: `using`, or a database with an open transaction, preferably the main one.
 
     Raises TransactionManagementError if `is_needed` and none is open, or if the choice is ambiguous, and ImproperlyConfigured if
-    the database is unknown or has no outbox. The messages contain `what` ("an event is published") and `function` ("publish").
+    the database is unknown or has no outbox. `what` and `function` only word the errors: "an event is published", "publish".
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
@@ -69,9 +69,9 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
                 f"`await sync_to_async({function})(...)`. Elsewhere, pass sync_to_async a function that opens "
                 "transaction.atomic() and also changes the rows"
             )
-        named = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
+        args = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
         raise TransactionManagementError(
-            f"{what} in the transaction that changes the rows: inside of transaction.atomic({named}) or unit_of_work({named})"
+            f"{what} in the transaction that changes the rows: inside of transaction.atomic({args}) or unit_of_work({args})"
         )
     if alias not in aliases():
         raise ImproperlyConfigured(
@@ -103,17 +103,19 @@ def _is_async() -> bool:
 
 def _in_transaction(what: str) -> str:
     """Return the alias of the open transaction that the caller means, or the main alias if none is open."""
-    opened = [connection for connection in connections.all(initialized_only=True) if connection.in_atomic_block]
-    # A transaction on a database without an outbox counts only if there is no other, so that the error can name that database.
-    usable = [connection for connection in opened if connection.alias in aliases()] or opened
-    found = [connection.alias for connection in usable if _is_callers(connection)] or [connection.alias for connection in usable]
-    if not found or main() in found:
+    candidates = [connection for connection in connections.all(initialized_only=True) if connection.in_atomic_block]
+    # Prefer databases with an outbox. If there are none, keep the others, so that the caller's error can name the database.
+    candidates = [connection for connection in candidates if connection.alias in aliases()] or candidates
+    # Likewise, prefer transactions that the caller has opened to those of Django's TestCase.
+    candidates = [connection for connection in candidates if _is_callers(connection)] or candidates
+    names = [connection.alias for connection in candidates]
+    if not names or main() in names:
         return main()
-    if len(found) > 1:
+    if len(names) > 1:
         raise TransactionManagementError(
-            f"{what} in one transaction, and several are open ({', '.join(found)}): name the database of the rows with using="
+            f"{what} in one transaction, and several are open ({', '.join(names)}): name the database of the rows with using="
         )
-    return found[0]
+    return names[0]
 
 
 def _is_callers(connection: BaseDatabaseWrapper) -> bool:
@@ -126,26 +128,27 @@ def _routed() -> list[str]:
 
     They run in a new thread with an empty context, because the relay has no current request or tenant by which they could decide.
     """
-    found: list[str] = []
+    routed_aliases: list[str] = []
     if not router.routers:
         return [DEFAULT_DB_ALIAS]
-    thread = threading.Thread(target=contextvars.Context().run, args=(_ask_routers, found), name="outbox databases")
+    thread = threading.Thread(target=contextvars.Context().run, args=(_ask_routers, routed_aliases), name="outbox databases")
     thread.start()
     thread.join()
-    if not found:
+    if not routed_aliases:
         raise ImproperlyConfigured(f"the database routers allow an outbox nowhere; name its databases in {SETTING}")
-    return found
+    return routed_aliases
 
 
-def _ask_routers(found: list[str]) -> None:
-    event = _event_model()
-    for model in (event, *apps.get_models()):
+def _ask_routers(routed_aliases: list[str]) -> None:
+    """Append the database that outbox events are routed to, and each other model's database if it may have the outbox table."""
+    event_model = _event_model()
+    for model in (event_model, *apps.get_models()):
         # A router that needs a tenant may raise anything without one. Such databases must be named in the setting.
         with suppress(Exception):
             alias = router.db_for_write(model)
-            is_configured = connections[alias].vendor != "unknown"
-            if is_configured and (model is event or router.allow_migrate_model(alias, event)):
-                found.append(alias)
+            is_configured = connections[alias].vendor != "unknown"  # An empty entry in DATABASES gets Django's dummy backend.
+            if is_configured and (model is event_model or router.allow_migrate_model(alias, event_model)):
+                routed_aliases.append(alias)
     connections.close_all()
 
 

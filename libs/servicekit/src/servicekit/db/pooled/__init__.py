@@ -11,8 +11,7 @@ from django.db import OperationalError, connections
 
 # The wait for a free connection. It is below the front end's timeout, so that an overloaded service can still answer with 503.
 WAIT_SECONDS = 2.0
-# The pool closes one unused connection in each such period.
-IDLE_SECONDS = 20.0
+IDLE_SECONDS = 20.0  # The pool closes one unused connection in each such period.
 _ENGINES = ("django.db.backends.postgresql", "servicekit.db.postgresql")
 
 
@@ -38,5 +37,4 @@ def use_pools() -> None:
             # The default backs off for minutes, which would prolong an outage. With this, the next query starts a new attempt.
             "reconnect_timeout": WAIT_SECONDS / 2,
         }
-        # At the level INFO the pool logs every checkout.
-        logging.getLogger("psycopg.pool").setLevel(logging.WARNING)
+        logging.getLogger("psycopg.pool").setLevel(logging.WARNING)  # At the level INFO the pool logs every checkout.

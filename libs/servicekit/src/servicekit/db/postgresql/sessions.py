@@ -14,20 +14,19 @@ import psycopg
 
 # `servicekit.runtime.environment.database`, which builds the setting DATABASES, puts these into `options`.
 _TIMEOUTS = ("lock_timeout", "statement_timeout", "idle_in_transaction_session_timeout")
-# PgBouncer's words for a startup parameter that it does not track.
-_REFUSAL = "unsupported startup parameter"
+_REFUSAL = "unsupported startup parameter"  # PgBouncer's words for a startup parameter that it does not track.
 SHARED_SESSIONS = (
     "the pooler in DATABASE_URL shares sessions between clients, which would lose the timeouts and locks of this service; "
     "set pool_mode = session for this database in PgBouncer, or connect to PostgreSQL directly"
 )
 PROBE_ROUNDS = 3
-# With session pooling the probe gets no answer while the pool is full.
+# The timeout of the probe's second connection, which under session pooling gets no answer while the pool is full.
 PROBE_SECONDS = 0.25
 _BACKEND = b"SELECT pg_backend_pid()"
 _HAS_OPTIONS = "SELECT 1 FROM pg_settings WHERE name = 'lock_timeout' AND source = 'client'"
-# One setting in `options`, where a backslash escapes the next character.
+# One setting in `options`: `-c name=value` or `--name=value`. In the value, a backslash escapes the next character.
 _SETTING = re.compile(r"\s*(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\s\\])*)\s*")
-# The servers that have refused `options`. Every further attempt would be a warning in their log.
+# The (host, port) of servers that have refused `options`. They get none again, since each refusal is a warning in their log.
 _refusing: set[tuple[object, object]] = set()
 
 
@@ -36,11 +35,13 @@ class SessionConnection(psycopg.Connection[Any]):
 
     @classmethod
     def connect(cls, conninfo: str = "", **parameters: Any) -> Self:
-        """Raises OperationalError if connecting fails, or if the session would be shared with other clients."""
-        options, server = parameters.get("options") or "", (parameters.get("host"), parameters.get("port"))
+        """Connect, without `options` if they are refused. Raises OperationalError on failure, or if the session is shared."""
+        options = parameters.get("options") or ""
+        server = (parameters.get("host"), parameters.get("port"))
         if not all(name in options for name in _TIMEOUTS):
             return super().connect(conninfo, **parameters)
-        is_autocommit, parameters["autocommit"] = parameters.get("autocommit", False), True
+        is_autocommit = parameters.get("autocommit", False)
+        parameters["autocommit"] = True  # Until the checks are done, so that they open no transaction.
         try:
             if server in _refusing:
                 parameters["options"] = ""
@@ -72,8 +73,8 @@ def _shares_sessions(connection: psycopg.Connection[Any], other: psycopg.Connect
     """
     own_pids, other_pids = {_backend_pid(connection)}, set()
     for _ in range(PROBE_ROUNDS):
-        other.pgconn.send_query(_BACKEND)
-        # A pooler that shares sessions serves the waiting query before these, however slow the machine is.
+        other.pgconn.send_query(_BACKEND)  # Does not wait for the result.
+        # A sharing pooler answers `other` before it finishes these two queries, so the probe does not depend on timing.
         own_pids |= {_backend_pid(connection), _backend_pid(connection)}
         if (pid := _pending_result(other)) is None:
             break
@@ -87,14 +88,15 @@ def _backend_pid(connection: psycopg.Connection[Any]) -> int:
 
 def _pending_result(connection: psycopg.Connection[Any]) -> int | None:
     """Return the number that the pending query selects, or None if it fails or takes longer than PROBE_SECONDS."""
-    libpq, poll, deadline = connection.pgconn, select.poll(), time.monotonic() + PROBE_SECONDS
+    libpq, poll = connection.pgconn, select.poll()
+    deadline = time.monotonic() + PROBE_SECONDS
     poll.register(libpq.socket, select.POLLIN)
     value = None
     with suppress(psycopg.OperationalError):
         while not libpq.is_busy() or poll.poll(max(0.0, deadline - time.monotonic()) * 1000):
             if libpq.is_busy():
                 libpq.consume_input()
-            elif (result := libpq.get_result()) is None:
+            elif (result := libpq.get_result()) is None:  # libpq ends each query's results with None.
                 return int(value) if value else None
             elif result.ntuples:
                 value = result.get_value(0, 0)

@@ -33,12 +33,12 @@ class Command(BaseCommand):
                 raise dumps.BadDump("the database is not empty")
             self.stdout.write("ready")
             self.stdout.flush()
-            second = sys.stdin.buffer.readline()
-            if not second:
+            second_line = sys.stdin.buffer.readline()
+            if not second_line:
                 raise dumps.BadDump("no rows have come")
             if options["replace"]:
                 _drop()
-            dumps.load(header, itertools.chain([second], sys.stdin.buffer))
+            dumps.load(header, itertools.chain([second_line], sys.stdin.buffer))
             _after_restore()
         except (dumps.BadDump, DatabaseError) as error:
             raise CommandError(" ".join(str(error).split())) from error
