@@ -36,72 +36,75 @@ def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
     """The broker acknowledges a batch at once, and appends it only LATE_MS later."""
     append = ReplicaManager.append
 
-    def hasty(self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None) -> AppendInfo:
-        kept, header, end = bytes(batch), read_header(batch), partition.log.log_end_offset
+    def append_later(self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None) -> AppendInfo:
+        batch_copy, header, end_offset = bytes(batch), read_header(batch), partition.log.log_end_offset
 
-        def late() -> None:
-            append(self, partition, kept, required_acks, guard)
+        def append_now() -> None:
+            append(self, partition, batch_copy, required_acks, guard)
 
-        self._clock.call_at(self._clock.monotonic_ms() + LATE_MS, late)
-        return AppendInfo(end, end + header.last_offset_delta, -1)
+        self._clock.call_at(self._clock.monotonic_ms() + LATE_MS, append_now)
+        return AppendInfo(end_offset, end_offset + header.last_offset_delta, log_append_time_ms=-1)
 
-    patch.setattr(ReplicaManager, "append", hasty)
+    patch.setattr(ReplicaManager, "append", append_later)
 
 
 def torn_tail_stays(patch: pytest.MonkeyPatch) -> None:
     """Recovery after a crash does not truncate a half-written batch at the end of a segment."""
     recover = Segment.recover_in_steps
 
-    def careless(self: Segment, *arguments: Any) -> Any:
+    def recover_without_truncating(self: Segment, *arguments: Any) -> Any:
         yield  # The replaced function is a generator that works in steps.
         with pytest.MonkeyPatch.context() as inner:
             inner.setattr(LogFile, "truncate", lambda file, size: None)
-            return finish(recover(self, *arguments))
+            return finish(recover(self, *arguments))  # `finish` runs all steps at once.
 
-    patch.setattr(Segment, "recover_in_steps", careless)
+    patch.setattr(Segment, "recover_in_steps", recover_without_truncating)
 
 
 def producers_are_forgotten(patch: pytest.MonkeyPatch) -> None:
     """A restart loads no producer state, so a retried batch is stored twice."""
 
-    def nobody(*arguments: Any, **options: Any) -> Any:
-        yield
-        return ProducerState(), False
+    def load_no_producers(*arguments: Any, **options: Any) -> Any:
+        yield  # The replaced function is a generator that works in steps.
+        return ProducerState(), False  # False: no snapshot was deleted.
 
-    patch.setattr("tinykraft.log.recovery.load_producers_in_steps", nobody)
+    patch.setattr("tinykraft.log.recovery.load_producers_in_steps", load_no_producers)
 
 
 def commit_answered_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
+    """The group coordinator confirms an offset commit at once, and appends its record only LATE_MS later."""
     append = NodeCoordinatorLog.append
 
-    def hasty(self: NodeCoordinatorLog, partition: int, *rest: Any) -> int:
+    def append_later(self: NodeCoordinatorLog, partition: int, *rest: Any) -> int:
         clock = self._replicas._clock
         clock.call_at(clock.monotonic_ms() + LATE_MS, lambda: append(self, partition, *rest))
-        return self.uncommitted(partition).stop
+        return self.uncommitted(partition).stop  # The log end offset, which the batch would get.
 
-    patch.setattr(NodeCoordinatorLog, "append", hasty)
+    patch.setattr(NodeCoordinatorLog, "append", append_later)
 
 
 def metadata_answered_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
+    """The metadata log is never fsynced, so a power cut undoes confirmed changes of topics."""
     without_fsync(patch, lambda log: METADATA_DIRECTORY in log.directory)
 
 
 def recovery_point_without_fsync(patch: pytest.MonkeyPatch) -> None:
+    """A partition's recovery point, the offset up to which its log counts as durable, advances without an fsync."""
     without_fsync(patch, lambda log: METADATA_DIRECTORY not in log.directory)
 
 
-def without_fsync(patch: pytest.MonkeyPatch, concerns: Callable[[PartitionLog], bool]) -> None:
-    """Make the logs that `concerns` selects report themselves as durable without an fsync."""
+def without_fsync(patch: pytest.MonkeyPatch, is_affected: Callable[[PartitionLog], bool]) -> None:
+    """Make the logs that `is_affected` selects report themselves as durable without an fsync."""
     flush = PartitionLog.flush_soon
 
-    def lazy(self: PartitionLog, done: Callable[[OSError | None], None]) -> None:
-        if not concerns(self):
+    def skip_flush(self: PartitionLog, done: Callable[[OSError | None], None]) -> None:
+        if not is_affected(self):
             flush(self, done)
             return
         claim_durable(self, self.log_end_offset)
         done(None)
 
-    patch.setattr(PartitionLog, "flush_soon", lazy)
+    patch.setattr(PartitionLog, "flush_soon", skip_flush)
 
 
 def claim_durable(log: PartitionLog, end_offset: int) -> None:
@@ -130,8 +133,9 @@ def deleted_topics_come_back(patch: pytest.MonkeyPatch) -> None:
         results = [DeletableTopicResult(name="", topic_id=topic.topic_id) for topic in request.topics]
         return Result(DeleteTopicsResponse(responses=results))
 
-    decisions: dict[Any, Any] = DECISIONS  # The controller's table of request handlers.
-    patch.setitem(decisions, DeleteTopicsRequest, (deletes_nothing, decisions[DeleteTopicsRequest][1]))
+    decisions: dict[Any, Any] = DECISIONS  # The controller's table: request type -> (handler, error response builder).
+    _, refuse = decisions[DeleteTopicsRequest]
+    patch.setitem(decisions, DeleteTopicsRequest, (deletes_nothing, refuse))
 
 
 # Each bug, the fault script that triggers it, and a pattern for the expected violation.

@@ -3,13 +3,14 @@
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
 
-Two obvious bugs are harmless because the broker has a second line of defence, so deeper ones are planted instead:
-- Accepting requests of any leader epoch does no harm: a follower's last epoch is compared with the leader's log, a response
-  counts only in the epoch of its request, and the controller also checks broker epochs and members. The planted bug is a leader
-  that keeps writing in the previous epoch.
-- Counting fetches of an earlier incarnation as those of the new one (KIP-903) does no harm alone: such a replica has left the ISR
-  by its registration, and its first fetch reports its log end. The planted bug is a controller that mistakes a new incarnation
-  for the old one.
+Two obvious bugs are not planted, because other checks in the broker make them harmless:
+
+- A broker that accepts requests of any leader epoch. A follower's last epoch is still compared with the leader's log, a response
+  counts only in the epoch of its request, and the controller also checks broker epochs and members. See
+  `a_leader_goes_on_in_the_epoch_before` for a harmful bug with leader epochs.
+- A leader that credits a restarted broker with the fetches of its previous process, or "incarnation" (KIP-903). The restarted
+  broker leaves the ISR when it registers, and its first fetch reports its true log end. See
+  `a_new_incarnation_keeps_the_epoch_of_the_old_one` for a harmful bug with incarnations.
 
 A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
 row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. Three of the bugs
@@ -59,26 +60,26 @@ COMPACTION_STAYS = Compaction._stays  # The unpatched method that decides whethe
 def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
     """A leader serves a follower from the requested offset, without checking whether their logs have diverged."""
 
-    def careless(self: Partition, fetch: Any, max_bytes: int, *, at_least_one: bool) -> Any:
+    def read_without_epoch_check(self: Partition, fetch: Any, max_bytes: int, *, at_least_one: bool) -> Any:
         self._check_range(fetch.offset)
         return self.log.slice(fetch.offset, max_bytes, self.log.log_end_offset, at_least_one=at_least_one)
 
-    patch.setattr(Partition, "read_as_follower", careless)
+    patch.setattr(Partition, "read_as_follower", read_without_epoch_check)
 
 
 def fenced_replicas_count_for_the_minimum(patch: pytest.MonkeyPatch) -> None:
     """min.insync.replicas is compared with the number of all replicas, including fenced ones, instead of the ISR."""
 
-    def counted(self: PartitionLeader, min_insync_replicas: int) -> bool:
+    def count_all_replicas(self: PartitionLeader, min_insync_replicas: int) -> bool:
         return len(self.image.replicas) < min_insync_replicas
 
-    patch.setattr(PartitionLeader, "is_under_minimum", counted)
+    patch.setattr(PartitionLeader, "is_under_minimum", count_all_replicas)
 
 
 def votes_are_not_synced(patch: pytest.MonkeyPatch) -> None:
     """`quorum-state` is written without an fsync, so a voter forgets its vote in a power cut."""
 
-    def lazy(self: ElectionStore, state: ElectionState, done: Callable[[OSError | None], None]) -> None:
+    def write_without_fsync(self: ElectionStore, state: ElectionState, done: Callable[[OSError | None], None]) -> None:
         temporary = self._path + TEMPORARY
         try:
             file = self._storage.open(temporary)
@@ -91,7 +92,7 @@ def votes_are_not_synced(patch: pytest.MonkeyPatch) -> None:
             return
         done(None)
 
-    patch.setattr(ElectionStore, "write_soon", lazy)
+    patch.setattr(ElectionStore, "write_soon", write_without_fsync)
 
 
 def joining_replicas_are_not_waited_for(patch: pytest.MonkeyPatch) -> None:
@@ -104,12 +105,12 @@ def followers_forget_producers(patch: pytest.MonkeyPatch) -> None:
     """A follower's appends do not update the producer state, so a new leader cannot detect duplicates."""
     append = PartitionLog.append_as_follower
 
-    def forgetful(self: PartitionLog, buffer: Any, **options: Any) -> Any:
+    def append_without_producer_state(self: PartitionLog, buffer: Any, **options: Any) -> Any:
         with pytest.MonkeyPatch.context() as inner:
             inner.setattr(ProducerState, "update", lambda state, header, batch=None: None)
             return append(self, buffer, **options)
 
-    patch.setattr(PartitionLog, "append_as_follower", forgetful)
+    patch.setattr(PartitionLog, "append_as_follower", append_without_producer_state)
 
 
 def the_coordinator_answers_before_commit(patch: pytest.MonkeyPatch) -> None:
@@ -121,15 +122,15 @@ def loading_ends_at_a_gap(patch: pytest.MonkeyPatch) -> None:
     """A new coordinator mistakes a gap left by compaction for the end of its log."""
     read = NodeCoordinatorLog.read_batches
 
-    def short(self: NodeCoordinatorLog, partition: int) -> Any:
-        end = 0
+    def read_until_gap(self: NodeCoordinatorLog, partition: int) -> Any:
+        expected_offset = 0
         for header, batch in read(self, partition):
-            if header.base_offset != end:
+            if header.base_offset != expected_offset:
                 return
-            end = header.next_offset
+            expected_offset = header.next_offset
             yield header, batch
 
-    patch.setattr(NodeCoordinatorLog, "read_batches", short)
+    patch.setattr(NodeCoordinatorLog, "read_batches", read_until_gap)
 
 
 def more_is_deleted_than_was_asked_for(patch: pytest.MonkeyPatch) -> None:
@@ -142,25 +143,26 @@ def a_leader_goes_on_in_the_epoch_before(patch: pytest.MonkeyPatch) -> None:
     """A new leader stamps its batches with the previous leader epoch."""
     append = PartitionLog.append_as_leader
 
-    def stale(self: PartitionLog, buffer: Any, leader_epoch: int, now_ms: int, *rest: Any) -> Any:
-        before = [epoch for epoch, start in self.epochs.entries if start < self.log_end_offset]
-        return append(self, buffer, before[-1] if before else leader_epoch, now_ms, *rest)
+    def append_in_previous_epoch(self: PartitionLog, buffer: Any, leader_epoch: int, now_ms: int, *rest: Any) -> Any:
+        earlier_epochs = [epoch for epoch, start in self.epochs.entries if start < self.log_end_offset]
+        return append(self, buffer, earlier_epochs[-1] if earlier_epochs else leader_epoch, now_ms, *rest)
 
-    patch.setattr(PartitionLog, "append_as_leader", stale)
+    patch.setattr(PartitionLog, "append_as_leader", append_in_previous_epoch)
 
 
 def a_new_incarnation_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) -> None:
     """The controller takes a restarted broker process (a new incarnation) for the old one, and gives it no new broker epoch."""
     register = brokers.register
 
-    def blind(request: Any, context: Any) -> Any:
-        known = context.image.brokers.get(request.broker_id)
-        if known is not None:
-            request.incarnation_id = known.incarnation_id
+    def register_as_old_incarnation(request: Any, context: Any) -> Any:
+        registration = context.image.brokers.get(request.broker_id)
+        if registration is not None:
+            request.incarnation_id = registration.incarnation_id
         return register(request, context)
 
-    decisions: dict[Any, Any] = DECISIONS
-    patch.setitem(decisions, BrokerRegistrationRequest, (blind, *decisions[BrokerRegistrationRequest][1:]))
+    decisions: dict[Any, Any] = DECISIONS  # The controller's table: request type -> (handler, error response builder).
+    _, refuse = decisions[BrokerRegistrationRequest]
+    patch.setitem(decisions, BrokerRegistrationRequest, (register_as_old_incarnation, refuse))
 
 
 def failed_dns_lookup_counts_as_a_dead_broker(patch: pytest.MonkeyPatch) -> None:
@@ -181,21 +183,21 @@ def connection_limit_also_closes_nodes(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_late_fetch_takes_the_partition_from_the_live_session(patch: pytest.MonkeyPatch) -> None:
-    """Only the fetch session that fetched last is notified of changes, and the previous one is never rechecked."""
+    """A delayed fetch of a follower's old session displaces its current session, which then hears of no new records."""
     patch.setattr(Partition, "fetched_by", lambda self, session: self.sessions.update({session.replica_id: session}))
     patch.setattr(FollowerSession, "recheck", lambda self, keys, now_ms: None)
 
 
 def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> None:
-    """The controller does not fence brokers without a session, so a copy of a cluster contacts the original's brokers."""
+    """A cluster started from copied disks contacts the original's brokers, as brokers without a session are not fenced."""
     patch.setattr(brokers, "_fence_unheard", lambda context, decided: [])
 
 
 def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
-    """Metadata responses omit a topic. While brokers may lag behind, that looks like an outdated response."""
+    """Metadata responses to one client omit a topic. The simulation must not excuse that as a broker's outdated metadata."""
     original = metadata._respond
 
-    def short(request: Any, context: Any, broker: Any) -> Any:
+    def respond_without_topic(request: Any, context: Any, broker: Any) -> Any:
         def respond(response: Any) -> None:
             if context.client_id == "observer":
                 response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
@@ -203,7 +205,7 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
 
         return original(request, replace(context, respond=respond), broker)
 
-    patch.setattr(metadata, "_respond", short)
+    patch.setattr(metadata, "_respond", respond_without_topic)
 
 
 def stale_probe_results_fence_brokers(patch: pytest.MonkeyPatch) -> None:
@@ -213,6 +215,7 @@ def stale_probe_results_fence_brokers(patch: pytest.MonkeyPatch) -> None:
 
 def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:
     """As in Apache Kafka, the last known leader is elected regardless of what its log has lost."""
+    # `wait.usual` is the replica that Apache Kafka would elect.
     patch.setattr(recovery, "choose", lambda context, topic, index, acceptable, wait: wait.usual)
 
 
@@ -234,22 +237,25 @@ def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
 
 def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:
     """Of two records with the same key in a round, compaction keeps the first."""
+    # `_newest` now holds the first offset of each key, and every later record of that key counts as superseded.
     patch.setattr(NewestOffsets, "has_newer", lambda self, key, offset: offset > self._newest.get(key, offset))
 
-    def first(self: NewestOffsets, header: Any, batch: Any, **options: Any) -> Any:
+    def add_first_offsets(self: NewestOffsets, header: Any, batch: Any, **options: Any) -> Any:
         for record in iter_records(batch, header):
             self._newest.setdefault(record.key or b"", record.offset)
         self.end_offset = max(self.end_offset, header.next_offset)
         yield
 
-    patch.setattr(NewestOffsets, "add", first)
+    patch.setattr(NewestOffsets, "add", add_first_offsets)
 
 
 def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
     """Compaction includes the active segment, and so loses the records that are appended to it meanwhile."""
     prepare, exchange = Cleaning.__init__, PartitionLog.replace
 
-    def eager(self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any, **options: Any) -> None:
+    def include_active_segment(
+        self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any, **options: Any
+    ) -> None:
         prepare(self, files, log, part._replace(end_offset=log.log_end_offset), *rest, **options)
         self._segments = list(log.segments)
 
@@ -260,7 +266,8 @@ def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
         exchange(self, old, new)
 
     patch.setattr(PartitionLog, "replace", roll_and_exchange)
-    patch.setattr(Cleaning, "__init__", eager)
+    patch.setattr(Cleaning, "__init__", include_active_segment)
+    # Never merge segments: the real check looks at the next segment, and the active segment has none.
     patch.setattr(Cleaning, "_has_room", lambda self, cleaned, segment: False)
 
 

@@ -28,11 +28,12 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 def moves_to_a_leaving_broker_are_cancelled(patch: pytest.MonkeyPatch) -> None:
     """A move in progress is cancelled instead of given a new target, which can drop the only in-sync replica."""
 
-    def cancelling(node: Any, targets: Any, **options: Any) -> list[str]:
-        moving = list_moves(node)
-        return reassign(node, {key: None if key in moving else target for key, target in targets.items()}, **options)
+    def cancel_running_moves(node: Any, targets: Any, **options: Any) -> list[str]:
+        running_moves = list_moves(node)
+        # A target of None cancels the partition's move.
+        return reassign(node, {key: None if key in running_moves else target for key, target in targets.items()}, **options)
 
-    patch.setattr(mover, "reassign", cancelling)
+    patch.setattr(mover, "reassign", cancel_running_moves)
 
 
 def hidden_topics_are_taken_for_absent(patch: pytest.MonkeyPatch) -> None:
@@ -41,7 +42,8 @@ def hidden_topics_are_taken_for_absent(patch: pytest.MonkeyPatch) -> None:
 
 
 def every_throttled_replica_is_removed(patch: pytest.MonkeyPatch) -> None:
-    """The clean-up takes every entry in the lists of throttled replicas for its own, also those that the operator set."""
+    """The clean-up removes every entry from the lists of throttled replicas, including the operator's own entries."""
+    # The real pattern matches only `partition:broker` entries with a leading zero (3:02), by which the commands mark theirs.
     patch.setattr(move_throttle, "OWN_ENTRY", re.compile(r"([0-9]+):[0-9]+"))
 
 
@@ -49,32 +51,33 @@ def overwritten_rates_are_forgotten(patch: pytest.MonkeyPatch) -> None:
     """The command notes a throttle rate that it overwrites as "was unset", and so cannot restore it."""
     changes = move_throttle.rate_changes
 
-    def forgetting(settings: Any, rate: int | None) -> Any:
+    def changes_without_old_rate(settings: Any, rate: int | None) -> Any:
+        # The old rate is stored in the name of a marker setting, which ends in ".was.<rate>".
         return {re.sub(r"was\.[0-9]+", "was.unset", name): value for name, value in changes(settings, rate).items()}
 
-    patch.setattr(move_throttle, "rate_changes", forgetting)
+    patch.setattr(move_throttle, "rate_changes", changes_without_old_rate)
 
 
 def new_replicas_join_without_an_fsync(patch: pytest.MonkeyPatch) -> None:
     """A new replica completes a move before its copy is on disk."""
     follow = Partition.follow
 
-    def hasty(self: Partition, image: Any) -> None:
+    def follow_without_final_fsync(self: Partition, image: Any) -> None:
         follow(self, image)
-        self._may_complete_move = False
+        self._may_complete_move = False  # If true, the follower fsyncs as soon as it has caught up.
 
-    patch.setattr(Partition, "follow", hasty)
+    patch.setattr(Partition, "follow", follow_without_final_fsync)
 
 
 def half_copied_replicas_are_elected(patch: pytest.MonkeyPatch) -> None:
     """An unclean election may choose a new replica that is still copying the log."""
-    choice = PartitionChange._unclean_choice
+    unclean_choice = PartitionChange._unclean_choice
 
-    def any_replica(self: PartitionChange) -> int:
-        self._is_requested = True
-        return choice(self)
+    def choose_among_all_replicas(self: PartitionChange) -> int:
+        self._is_requested = True  # Only an election that the operator requested may choose a new replica.
+        return unclean_choice(self)
 
-    patch.setattr(PartitionChange, "_unclean_choice", any_replica)
+    patch.setattr(PartitionChange, "_unclean_choice", choose_among_all_replicas)
 
 
 def full_disks_have_no_reserve(patch: pytest.MonkeyPatch) -> None:

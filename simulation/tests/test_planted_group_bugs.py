@@ -34,6 +34,7 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 
 
 def a_partition_is_assigned_before_its_owner_has_let_go(patch: pytest.MonkeyPatch) -> None:
+    """No partition seems to have an owner, so the coordinator does not wait for a revocation."""
     patch.setattr(ConsumerGroup, "owner_of", lambda self, topic_id, partition: None)
 
 
@@ -41,19 +42,22 @@ def a_second_process_replaces_a_static_member(patch: pytest.MonkeyPatch) -> None
     """As in a classic group, the new process takes over without waiting for the old one to leave."""
     joining = Heartbeats._joining
 
-    def hasty(self: Heartbeats, group: ConsumerGroup, request: Any) -> ConsumerMember:
+    def join_in_place_of_static_member(self: Heartbeats, group: ConsumerGroup, request: Any) -> ConsumerMember:
         if (static := group.static_member(request.instance_id)) is not None:
+            # AWAY_EPOCH marks a static member that has left temporarily, and may therefore be replaced.
             group.members[static.member_id] = replace(static, epoch=AWAY_EPOCH)
         return joining(self, group, request)
 
-    patch.setattr(Heartbeats, "_joining", hasty)
+    patch.setattr(Heartbeats, "_joining", join_in_place_of_static_member)
 
 
 def a_removed_member_may_commit(patch: pytest.MonkeyPatch) -> None:
+    """Offset commits are accepted without checking the member and its epoch."""
     patch.setattr(ConsumerGroup, "check_commit", lambda *arguments, **keywords: None)
 
 
 def revocations_have_no_timeout(patch: pytest.MonkeyPatch) -> None:
+    """A member that never gives up a revoked partition is not removed from the group."""
     patch.setattr(ConsumerMembership, "_watch_revocation", lambda self, group, member: None)
 
 
@@ -66,11 +70,11 @@ def a_load_takes_the_first_record_of_a_key(patch: pytest.MonkeyPatch) -> None:
     """A coordinator that loads its log keeps the oldest record of each key instead of the newest."""
     replay = Shard.replay
 
-    def first(self: Shard, record: Any, producer_id: int) -> None:
-        if record.key not in self._undecoded:
+    def replay_first_only(self: Shard, record: Any, producer_id: int) -> None:
+        if record.key not in self._undecoded:  # The records loaded so far, by key.
             replay(self, record, producer_id)
 
-    patch.setattr(Shard, "replay", first)
+    patch.setattr(Shard, "replay", replay_first_only)
 
 
 def new_partitions_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
@@ -79,6 +83,7 @@ def new_partitions_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
 
 
 def an_upgrade_forgets_what_classic_members_own(patch: pytest.MonkeyPatch) -> None:
+    """When a classic group is converted to the KIP-848 protocol, its members' assignments are dropped."""
     patch.setattr(conversion, "_assigned", lambda classic, member: [])
 
 
@@ -89,14 +94,15 @@ def a_renewed_lock_expires(patch: pytest.MonkeyPatch) -> None:
     """The renewal of an acquisition lock is confirmed, but does not extend the lock."""
     acknowledge = SharePartition.acknowledge
 
-    def deaf(self: SharePartition, member_id: str, batches: Any, now_ms: int) -> bool:
-        others = [batch for batch in batches if batch.acknowledge_types != [AcknowledgeType.RENEW]]
-        return acknowledge(self, member_id, others, now_ms)
+    def ignore_renewals(self: SharePartition, member_id: str, batches: Any, now_ms: int) -> bool:
+        other_batches = [batch for batch in batches if batch.acknowledge_types != [AcknowledgeType.RENEW]]
+        return acknowledge(self, member_id, other_batches, now_ms)
 
-    patch.setattr(SharePartition, "acknowledge", deaf)
+    patch.setattr(SharePartition, "acknowledge", ignore_renewals)
 
 
 def locks_never_end(patch: pytest.MonkeyPatch) -> None:
+    """An acquisition lock neither expires nor is released when its holder leaves."""
     patch.setattr(SharePartition, "release", lambda self, member_id: None)
     patch.setattr(SharePartition, "next_expiry_ms", None)
     patch.setattr(SharePartition, "expire", lambda self, now_ms: 0)
@@ -112,15 +118,16 @@ def a_new_leader_takes_what_was_locked_for_finished(patch: pytest.MonkeyPatch) -
     """A new leader skips the unacknowledged records that precede the first stored batch."""
     load = SharePartition.__init__
 
-    def skipping(self: SharePartition, stored: Any, rules: Any) -> None:
+    def load_from_first_batch(self: SharePartition, stored: Any, rules: Any) -> None:
         load(self, stored._replace(start_offset=stored.batches[0].first_offset) if stored.batches else stored, rules)
 
-    patch.setattr(SharePartition, "__init__", skipping)
+    patch.setattr(SharePartition, "__init__", load_from_first_batch)
 
 
 def a_replaced_leader_may_write(patch: pytest.MonkeyPatch) -> None:
     """The share coordinator ignores the leader epoch of a write."""
     led_by = ShareStateShard._led_by
+    # An epoch of UNSET skips the check for a newer leader.
     patch.setattr(ShareStateShard, "_led_by", lambda self, key, leader_epoch: led_by(self, key, UNSET))
 
 
@@ -128,11 +135,11 @@ def a_share_coordinator_loads_only_snapshots(patch: pytest.MonkeyPatch) -> None:
     """Loading skips the update records that follow a snapshot of the share state."""
     replay = ShareStateShard.replay
 
-    def compacted(self: ShareStateShard, record: Any, producer_id: int) -> None:
-        if all(record.key != known.update_key for known in self.states.values()):
+    def skip_updates(self: ShareStateShard, record: Any, producer_id: int) -> None:
+        if all(record.key != state.update_key for state in self.states.values()):
             replay(self, record, producer_id)
 
-    patch.setattr(ShareStateShard, "replay", compacted)
+    patch.setattr(ShareStateShard, "replay", skip_updates)
 
 
 def a_released_record_is_archived(patch: pytest.MonkeyPatch) -> None:
@@ -144,6 +151,7 @@ def a_released_record_is_archived(patch: pytest.MonkeyPatch) -> None:
 
 
 def deliveries_have_no_limit(patch: pytest.MonkeyPatch) -> None:
+    """A released record always becomes available again, even after it has reached the delivery limit."""
     outcome = SharePartition._outcome
     patch.setattr(
         SharePartition,

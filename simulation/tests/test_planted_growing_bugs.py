@@ -38,9 +38,12 @@ def only_voters_are_probed(patch: pytest.MonkeyPatch) -> None:
 
 
 def observers_count_for_the_majority(patch: pytest.MonkeyPatch) -> None:
+    """The quorum's high watermark is computed from the logs of voters and observers, instead of voters alone."""
+
     def committed(self: QuorumLeader, high_watermark: int) -> int:
         ends = sorted(replica.end_offset for replica in (*self.voters.values(), *self.observers.values()))
-        return max(high_watermark, ends[-self.majority]) if ends[-self.majority] > self.epoch_start_offset else high_watermark
+        majority_offset = ends[-self.majority]
+        return max(high_watermark, majority_offset) if majority_offset > self.epoch_start_offset else high_watermark
 
     patch.setattr(QuorumLeader, "committed", committed)
 
@@ -49,6 +52,7 @@ def observers_count_for_the_majority(patch: pytest.MonkeyPatch) -> None:
 
 
 def moves_do_not_wait_for_new_replicas(patch: pytest.MonkeyPatch) -> None:
+    """A move completes as soon as any one of its target replicas is in the ISR."""
     patch.setattr(Assignment, "can_complete", lambda self, isr: bool(set(isr) & set(self.target)))
 
 
@@ -56,12 +60,12 @@ def dropping_a_replica_keeps_the_leader_epoch(patch: pytest.MonkeyPatch) -> None
     """The change that drops a replica does not set the leader field, so the leader epoch is not raised."""
     note = PartitionChange._note_assignment
 
-    def quiet(self: PartitionChange, made: Any) -> None:
-        leader = made.leader
-        note(self, made)
-        made.leader = leader
+    def note_without_leader(self: PartitionChange, change_record: Any) -> None:
+        leader = change_record.leader
+        note(self, change_record)
+        change_record.leader = leader
 
-    patch.setattr(PartitionChange, "_note_assignment", quiet)
+    patch.setattr(PartitionChange, "_note_assignment", note_without_leader)
 
 
 def logs_that_moved_meanwhile_are_kept(patch: pytest.MonkeyPatch) -> None:
@@ -79,6 +83,7 @@ def throttles_count_half_of_the_bytes(patch: pytest.MonkeyPatch) -> None:
 
 def placement_takes_rack_after_rack(patch: pytest.MonkeyPatch) -> None:
     """Replica placement uses up one rack's brokers before the next, instead of alternating between racks."""
+    # The real code interleaves the racks' lists of brokers with `zip_longest`.
     patch.setattr("tinykraft.controller.placement.zip_longest", lambda *racks: racks)
 
 
@@ -91,17 +96,18 @@ def followers_serve_their_whole_log(patch: pytest.MonkeyPatch) -> None:
     """A follower lets consumers read records that are not committed yet."""
     take = Partition.take_from_leader
 
-    def hasty(self: Partition, *arguments: Any) -> None:
+    def take_and_commit_all(self: Partition, *arguments: Any) -> None:
         take(self, *arguments)
         self.high_watermark = self.log.log_end_offset
 
-    patch.setattr(Partition, "take_from_leader", hasty)
+    patch.setattr(Partition, "take_from_leader", take_and_commit_all)
 
 
 def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
     """The leader may name a lagging follower as the preferred read replica."""
 
     def any_replica(leader: Any, *arguments: Any) -> int:
+        # Call the real function as if all replicas were in the ISR.
         return preferred_read_replica(replace(leader, image=replace(leader.image, isr=leader.image.replicas)), *arguments)
 
     patch.setattr("tinykraft.server.fetching.fetch_readers.preferred_read_replica", any_replica)
@@ -113,6 +119,7 @@ def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
 def a_removed_leader_counts_itself(patch: pytest.MonkeyPatch) -> None:
     """A quorum leader that has removed itself from the voters still counts towards the majority."""
     set_voters = QuorumLeader.set_voters
+    # Ignore a new set of voters if the leader is not in it.
     patch.setattr(QuorumLeader, "set_voters", lambda self, voters: self.node_id in voters.ids and set_voters(self, voters))
 
 
@@ -122,6 +129,7 @@ def an_empty_disk_votes(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_new_voter_replaces_the_others(patch: pytest.MonkeyPatch) -> None:
+    """Adding a voter gives a set with only that voter, although one change may alter only one voter."""
     patch.setattr(VoterSet, "with_voter", lambda self, voter: VoterSet.of([voter]))
 
 
@@ -129,12 +137,13 @@ def truncation_keeps_the_voters(patch: pytest.MonkeyPatch) -> None:
     """A change of the voters stays in effect although its record was truncated from the log."""
     follow_log = VoterHistory.follow_log
 
-    def keeping(self: VoterHistory, appended: Any = b"") -> None:
-        before = self._sets
+    def follow_without_dropping(self: VoterHistory, appended: Any = b"") -> None:
+        earlier_sets = self._sets
         follow_log(self, appended)
-        self._sets = max(self._sets, before, key=len)
+        # `_sets` is the history of voter sets, which a truncation shortens. Keep the longer list.
+        self._sets = max(self._sets, earlier_sets, key=len)
 
-    patch.setattr(VoterHistory, "follow_log", keeping)
+    patch.setattr(VoterHistory, "follow_log", follow_without_dropping)
 
 
 # Each bug, the fault script that triggers it, and a pattern for the expected violation.

@@ -39,25 +39,26 @@ def a_write_follows_its_marker(patch: pytest.MonkeyPatch) -> None:
 
 def a_delayed_end_ends_the_next_transaction(patch: pytest.MonkeyPatch) -> None:
     """An EndTxn with the previous epoch is accepted during the next transaction, because it looks like a retry."""
+    # Version 2 of the transaction protocol (KIP-890) raises the producer's epoch at the end of every transaction.
     end = decisions.end_in_version_2
 
-    def lenient(situation: Any, producer: Any, *, commit: bool) -> Any:
-        current = situation.known()
-        if current.state is State.ONGOING and decisions.is_retry(current, producer):
-            producer = producer._replace(epoch=current.producer_epoch)
+    def end_with_current_epoch(situation: Any, producer: Any, *, commit: bool) -> Any:
+        transaction = situation.known()
+        if transaction.state is State.ONGOING and decisions.is_retry(transaction, producer):
+            producer = producer._replace(epoch=transaction.producer_epoch)
         return end(situation, producer, commit=commit)
 
-    patch.setattr(decisions, "end_in_version_2", lenient)
+    patch.setattr(decisions, "end_in_version_2", end_with_current_epoch)
 
 
 def aborted_offsets_are_loaded_as_committed(patch: pytest.MonkeyPatch) -> None:
     """While a group coordinator loads its log, it takes every marker for a commit."""
     replay = Shard.replay_marker
 
-    def blind(self: Shard, producer_id: int, *, committed: bool) -> None:
+    def replay_as_commit(self: Shard, producer_id: int, *, committed: bool) -> None:
         replay(self, producer_id, committed=committed or not self._is_loaded)
 
-    patch.setattr(Shard, "replay_marker", blind)
+    patch.setattr(Shard, "replay_marker", replay_as_commit)
 
 
 def the_index_is_lost_by_a_power_cut(patch: pytest.MonkeyPatch) -> None:
@@ -70,13 +71,15 @@ def a_new_coordinator_writes_no_markers(patch: pytest.MonkeyPatch) -> None:
     """A new coordinator treats a prepared transaction as complete."""
     load = TransactionShard.on_loaded
 
-    def hasty(self: TransactionShard) -> Any:
+    def load_without_markers(self: TransactionShard) -> Any:
         with pytest.MonkeyPatch.context() as inner:
+            # Report the markers as written without sending them. The load is a generator, so run it all while this patch is
+            # active.
             inner.setattr(MarkerDelivery, "start", lambda delivery: delivery._on_written())
             steps = list(load(self))
         yield from steps
 
-    patch.setattr(TransactionShard, "on_loaded", hasty)
+    patch.setattr(TransactionShard, "on_loaded", load_without_markers)
 
 
 def transactions_never_time_out(patch: pytest.MonkeyPatch) -> None:

@@ -1,8 +1,10 @@
 """Tests `Disk` and `LogView`, which read Kafka log segments incrementally and report appends, truncations and log restarts.
 
 The simulation uses them to check each broker's files independently of the broker. `Disk.logs` has a `LogView` for each (topic id,
-partition). A log "restarts" when its old segments are gone and it goes on at a later offset, as on a follower that has fallen
-behind the leader's log start.
+partition). `lab.append(0, 2, b"c")` writes the value c at offset 2 into the segment whose base offset is 0.
+
+A log "restarts" when its old segments are gone and it goes on at a later offset, as on a follower that has fallen behind the
+leader's log start.
 """
 
 from uuid import UUID
@@ -25,10 +27,10 @@ class Lab:
 
     def __init__(self) -> None:
         self.storage = SimulatedStorage(SimulatedClock())
-        self.make(TOPIC)
+        self.create_partition(TOPIC)
         self.disk = Disk(self.storage)
 
-    def make(self, topic_id: UUID) -> None:
+    def create_partition(self, topic_id: UUID) -> None:
         """Create the partition's directory for this topic id."""
         self.storage.make_directory(DIRECTORY)
         content = f"version: 0\ntopic_id: {uuid_to_base64(topic_id)}".encode()
@@ -43,7 +45,10 @@ class Lab:
         self.segment(segment).append([data])
 
     def scan(self) -> list[tuple[list[int], int | None]]:
-        """Scan the disk, and return for each changed log the base offsets of its new batches and its truncation offset."""
+        """Scan the disk, and return for each changed log the base offsets of its new batches and its truncation offset.
+
+        For example, [([2, 3], None)] is one log with new batches at offsets 2 and 3, and no truncation.
+        """
         changes: list[Change] = []
         self.disk.scan(changes.append)
         return [([batch.base for batch in change.came], change.cut_to) for change in changes]
@@ -132,13 +137,13 @@ def test_recreated_topic_replaces_the_old_log_with_an_empty_one() -> None:
     lab.append(0, 0, b"a")
     lab.scan()
     lab.storage.rename(DIRECTORY, f"{DIRECTORY}.{TOPIC.hex}-delete")
-    lab.make(UUID(int=8))
+    lab.create_partition(UUID(int=8))
     lab.scan()
     assert {key: log.end for key, log in lab.disk.logs.items()} == {(UUID(int=8), 0): 0}
 
 
-@pytest.mark.parametrize(("marker_offset", "ended"), [(1, [(0, 0, False)]), (9, [])])
-def test_marker_does_not_end_a_transaction_from_before_a_log_restart(marker_offset, ended):
+@pytest.mark.parametrize(("marker_offset", "ended"), [(1, [(0, 0, False)]), (9, [])], ids=["no restart", "restart"])
+def test_marker_ends_an_earlier_transaction_unless_the_log_has_restarted(marker_offset, ended):
     """An abort marker at offset 1 continues the log, and one at 9 restarts it.
 
     `LogView.ended` has the (base offset, leader epoch, committed) of each batch whose transaction has ended.

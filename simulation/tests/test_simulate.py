@@ -29,7 +29,8 @@ from simulation import workers
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS_MAX = 4
 SHORTEST_KINDS = ("consumer-groups-alone", "share-groups-alone")
-FAILED = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
+# The report of a wrong committed offset. The groups are the seed, the message, the replay command and the trace file's path.
+FAILURE_REPORT = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
 
 
 def saved_sums(data: Path) -> Sums:
@@ -52,13 +53,13 @@ def start(data: Path, *arguments: str) -> "subprocess.Popen[str]":
 def fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     """Replace the simulation with instant fake runs. Seed 3 of the kind "disk" fails, and so does every seed from 100 on."""
 
-    def planted(seed: int, kind: str, prepare: object) -> Outcome:
+    def fake_run(seed: int, kind: str, prepare: object) -> Outcome:
         if (kind, seed) == ("disk", 3) or seed >= 100:
             raise InvariantBroken(f"disk {seed} is bad")
-        beyond = kind == "machine"  # `beyond_budget`: the run destroyed more data than replication can survive.
-        return Outcome("abc", acknowledged=7, struck={"kill": 2}, occurrences={"election": 1}, beyond_budget=beyond)
+        is_beyond_budget = kind == "machine"  # `beyond_budget`: the run destroyed more data than replication can survive.
+        return Outcome("abc", acknowledged=7, struck={"kill": 2}, occurrences={"election": 1}, beyond_budget=is_beyond_budget)
 
-    monkeypatch.setattr(workers, "run", planted)
+    monkeypatch.setattr(workers, "run", fake_run)
     monkeypatch.setattr(simulate, "load_everything", lambda: None)
 
 
@@ -66,29 +67,27 @@ def fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_failure_is_reported_with_its_seed_trace_and_a_working_replay_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    data = ["--data", str(tmp_path)]
+    data_option = ["--data", str(tmp_path)]
     with monkeypatch.context() as patch:
-        patch.setattr(
-            NodeCoordinatorLog, "read_batches", lambda self, partition: iter(())
-        )  # The broker forgets committed offsets.
-        assert simulate.main(["--kind", "process", "--runs", str(SEEDS_MAX), *data]) == 1
+        # Plant a bug: the broker forgets committed offsets when it restarts.
+        patch.setattr(NodeCoordinatorLog, "read_batches", lambda self, partition: iter(()))
+        assert simulate.main(["--kind", "process", "--runs", str(SEEDS_MAX), *data_option]) == 1
         out = capsys.readouterr().out
-        failed = re.search(
-            r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$", out, re.M
-        )
-        assert failed is not None, out
-        seed, what, command, trace = failed.groups()
-        assert Path(trace).read_text().splitlines()[-1] == what
+        report = re.search(FAILURE_REPORT, out, re.M)
+        assert report is not None, out
+        seed, message, command, trace = report.groups()
+        assert Path(trace).read_text().splitlines()[-1] == message
         assert int(seed) in {failure.seed for failure in saved_sums(tmp_path).version.failures}
         # The replay command gives the same failure, with the whole trace.
         words = shlex.split(command)
         assert words[:2] == ["./board", "simulate"]
-        assert simulate.main([*words[2:], *data]) == 1
-        again = capsys.readouterr().out
-        assert f"FAILED  process, seed {seed}: {what}\n" in again
-        assert "    0.000 broker-1: starts, life 1\n" in again
-        assert re.search(r"faults: .* at broker-1\n", again)
-    assert simulate.main([*words[2:], *data]) == 0
+        assert simulate.main([*words[2:], *data_option]) == 1
+        replay_output = capsys.readouterr().out
+        assert f"FAILED  process, seed {seed}: {message}\n" in replay_output
+        assert "    0.000 broker-1: starts, life 1\n" in replay_output
+        assert re.search(r"faults: .* at broker-1\n", replay_output)
+    # Without the planted bug, the same seed passes.
+    assert simulate.main([*words[2:], *data_option]) == 0
     assert "no violation; digest " in capsys.readouterr().out
 
 
@@ -102,6 +101,7 @@ def test_totals_and_seeds_continue_across_invocations_until_fresh(tmp_path: Path
     assert {kind: total.runs for kind, total in sums.version.kinds.items()} == {"process": 5, "machine": 4}
     assert {kind: seeds.next for kind, seeds in sums.seeds.items()} == {"process": 5, "machine": 4}
     total = sums.version.total
+    # Nine fake runs have 7 records, 2 kills and 1 election each. The four "machine" runs are beyond the budget.
     assert (total.acknowledged, total.beyond_budget, total.faults, total.occurrences) == (63, 4, {"kill": 18}, {"election": 9})
     capsys.readouterr()
     assert simulate.main(["--sums", *arguments]) == 0
@@ -139,6 +139,7 @@ def test_command_continues_after_one_failure_and_stops_after_many(tmp_path: Path
     )
     assert simulate.main(["--kind", "disk", "--seed", "100", "--minutes", "5", "--data", str(tmp_path)]) == 1
     out = capsys.readouterr().out
+    # Each failure is printed twice. Runs that are in progress when the limit is reached may add one failure per core.
     assert simulate.FAILURES_MAX <= out.count("FAILED") / 2 <= simulate.FAILURES_MAX + workers.cores()
     assert saved_sums(tmp_path).version.total.runs == 8, "runs with an explicit --seed are not added to the totals"
 
@@ -169,11 +170,11 @@ def test_progress_is_redrawn_on_a_terminal_and_printed_as_lines_elsewhere(
 
 
 def test_second_invocation_on_the_same_data_directory_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    held = lock.take(tmp_path / "simulation" / "lock")
+    held_lock = lock.take(tmp_path / "simulation" / "lock")
     try:
         assert simulate.main(["--runs", "1", "--data", str(tmp_path)]) == 1
     finally:
-        held.release()
+        held_lock.release()
     assert capsys.readouterr().err == f"board: another ./board simulate (process {os.getpid()}) runs on {tmp_path}\n"
 
 
@@ -209,18 +210,20 @@ def test_unusable_data_directory_is_named_in_the_error(tmp_path: Path, capsys: p
 def test_signal_stops_the_command_promptly_and_the_next_invocation_resumes(tmp_path: Path, number: signal.Signals) -> None:
     process = start(tmp_path, "--minutes", "10", "--kind", *SHORTEST_KINDS)
     wait_until(lambda: process.poll() is not None or saved_sums(tmp_path).version.total.runs >= 2, "two runs")
-    asked = time.monotonic()
+    signal_time = time.monotonic()
     os.killpg(process.pid, number)  # Like Ctrl-C, signal the whole process group.
     out, error = process.communicate(timeout=60)
     assert (process.returncode, error) == (0, "")
-    assert time.monotonic() - asked < 30
-    before = saved_sums(tmp_path).version.total.runs
-    assert re.search(rf"^all +{before} +0 ", out, re.M)
-    assert f": {before} runs, " in out.splitlines()[-1]
-    done = start(tmp_path, "--runs", "3", "--kind", *SHORTEST_KINDS)
-    out, error = done.communicate(timeout=250)
-    assert (done.returncode, error) == (0, "")
+    assert time.monotonic() - signal_time < 30
+    runs_before = saved_sums(tmp_path).version.total.runs
+    assert re.search(rf"^all +{runs_before} +0 ", out, re.M)
+    assert f": {runs_before} runs, " in out.splitlines()[-1]
+    second_process = start(tmp_path, "--runs", "3", "--kind", *SHORTEST_KINDS)
+    out, error = second_process.communicate(timeout=250)
+    assert (second_process.returncode, error) == (0, "")
     sums = saved_sums(tmp_path)
-    assert f": {before + 3} runs, " in out.splitlines()[-1]
-    left = sum(len(seeds.again) for seeds in sums.seeds.values())
-    assert sum(seeds.next for seeds in sums.seeds.values()) == sums.version.total.runs + left, "a seed was skipped or repeated"
+    assert f": {runs_before + 3} runs, " in out.splitlines()[-1]
+    interrupted_count = sum(len(seeds.again) for seeds in sums.seeds.values())
+    assert sum(seeds.next for seeds in sums.seeds.values()) == sums.version.total.runs + interrupted_count, (
+        "a seed was skipped or repeated"
+    )

@@ -65,6 +65,7 @@ def test_hosts_crash_stop_and_restart_independently() -> None:
     # The end of the process after a clean stop is reported as a "process" crash.
     assert [what for name, what in witness.seen if name == "broker-2"] == ["started", "stopped", "process", "started"]
     assert (first.incarnations, second.incarnations) == (2, 2)
+    # Both hosts have files with the same paths, each on its own disk.
     assert first.storage.files().keys() & second.storage.files().keys()
 
 
@@ -107,17 +108,18 @@ def test_broker_that_fails_to_start_records_the_error_and_is_restarted() -> None
 
 def test_each_client_reaches_the_host_that_it_names() -> None:
     simulation, _, _, second = two_hosts()
+    # The oracle is the invariant checker that every client reports to.
     oracle = Oracle(simulation.note)
-    made = []
+    topic_ids = []
 
-    def make(admin: Admin, name: str) -> Script:
-        made.append((yield from admin.create_topic(name, 1, {})))
+    def create_topic(admin: Admin, name: str) -> Script:
+        topic_ids.append((yield from admin.create_topic(name, 1, {})))
 
     for number in (1, 2):
         admin = Admin(simulation, oracle, f"admin-{number}", f"broker-{number}")
-        admin.spawn(make(admin, f"topic-{number}"))
+        admin.spawn(create_topic(admin, f"topic-{number}"))
     simulation.run_until(2000)
-    assert len(made) == 2
+    assert len(topic_ids) == 2
     assert second.broker is not None
     assert set(second.broker.metadata.image.topics) == {"topic-2"}
 
@@ -134,23 +136,24 @@ def test_run_until_stops_when_the_condition_holds_or_at_the_deadline() -> None:
 
 
 def test_all_of_gives_the_outcomes_in_their_order() -> None:
-    found: list[object] = []
-    resumes: list[Callable[[object], None]] = []
-    all_of([resumes.append, lambda resume: resume("second"), resumes.append])(found.append)
-    assert found == []
-    resumes[1]("third")
-    resumes[0]("first")
-    assert found == [["first", "second", "third"]]
+    results: list[object] = []
+    callbacks: list[Callable[[object], None]] = []
+    # The first and third steps only store their callbacks, to finish later. The second step finishes at once.
+    all_of([callbacks.append, lambda resume: resume("second"), callbacks.append])(results.append)
+    assert results == []
+    callbacks[1]("third")
+    callbacks[0]("first")
+    assert results == [["first", "second", "third"]]
 
 
 def test_trace_digest_covers_every_line_and_only_the_last_lines_are_kept() -> None:
-    first, second, third = Trace(), Trace(), Trace()
-    second.keep_all()
+    short_trace, full_trace, different_trace = Trace(), Trace(), Trace()
+    full_trace.keep_all()
     for number in range(LINES_SHOWN * 2):
-        for trace in (first, second):
+        for trace in (short_trace, full_trace):
             trace.add(number, "who", "what")
-        third.add(number, "who", "what" if number != 3 else "something else")
-    assert first.digest == second.digest != third.digest
-    assert (len(first.lines), len(second.lines)) == (LINES_SHOWN, LINES_SHOWN * 2)
-    assert first.lines[-1] == "    0.119 who: what"
-    assert first.tail == second.tail == "\n".join(first.lines)
+        different_trace.add(number, "who", "what" if number != 3 else "something else")
+    assert short_trace.digest == full_trace.digest != different_trace.digest
+    assert (len(short_trace.lines), len(full_trace.lines)) == (LINES_SHOWN, LINES_SHOWN * 2)
+    assert short_trace.lines[-1] == "    0.119 who: what"
+    assert short_trace.tail == full_trace.tail == "\n".join(short_trace.lines)

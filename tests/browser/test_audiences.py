@@ -35,9 +35,10 @@ class Club:
     headers: dict[str, str]
     lounge: str = ""
     committee: str = ""
-    names: dict[str, str] = field(default_factory=dict)
+    names: dict[str, str] = field(default_factory=dict)  # Role -> the name of its staff account.
 
     def add(self, name: str, reading: str) -> str:
+        """Create a board with this audience, and return its slug."""
         body = {"slug": f"{name}-{secrets.token_hex(3)}", "name_ko": name, "name_en": name, "reading": reading}
         return str(self.board.made("article", "POST", "boards", body, headers=self.headers)["slug"])
 
@@ -47,7 +48,7 @@ class Club:
         self.board.made("article", "PATCH", f"boards/{board_id}", fields, headers=self.headers)
 
     def staff(self, visitor: Visitor, role: str = "writer") -> Visitor:
-        """Log in as a member of staff. Tests share these accounts, because drafts are in the browser."""
+        """Log in as a member of staff. Tests can share these accounts, because each browser profile has its own drafts."""
         if role not in self.names:
             self.names[role] = f"{role}{secrets.token_hex(4)}"
             assert visitor.page.request.post("/v1/accounts", data={"name": self.names[role], "password": PASSWORD}).ok
@@ -62,7 +63,7 @@ def club(board: EmbeddedBoard) -> Iterator[Club]:
     club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
     club.lounge, club.committee = club.add("lounge", "members"), club.add("committee", "staff")
     yield club
-    # Other tests share the board, and a private board would close the console to their guests.
+    # Other tests share the site. While any board is private, guests cannot open the Kafka console, so make these public.
     for slug in (club.lounge, club.committee):
         club.change(slug, reading="everybody", listed=False)
 
@@ -72,6 +73,7 @@ def button(page: Page, name: str) -> Locator:
 
 
 def new_tab(writer: Visitor, path: str) -> Page:
+    """Open a path in another tab of the same browser. Its JavaScript errors (`complaints`) fail the test too."""
     page = writer.page.context.new_page()
     page.on("pageerror", lambda error: writer.complaints.append(str(error)))
     page.goto(path)
@@ -86,6 +88,7 @@ def type_draft(page: Page, text: str) -> Page:
 
 
 def expect_form(page: Page, slug: str, text: str) -> None:
+    """Assert the form's text and its selected board. An empty slug means that no board is selected."""
     expect(page.locator("textarea")).to_have_value(text)
     expect(page.get_by_role("combobox")).to_have_value(slug)
 
@@ -126,9 +129,9 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
     for path in (post, f"{post}/edit"):
         original = type_draft(writer.open(path), "original")
         # Like "Duplicate tab", this copies sessionStorage and the state of the history entry.
-        with original.expect_popup() as opened:
+        with original.expect_popup() as popup:
             original.evaluate("Object.assign(document.createElement('a'), {href: '', target: '_blank', rel: 'opener'}).click()")
-        copy = opened.value
+        copy = popup.value
         copy.wait_for_load_state()
         copy.evaluate("state => history.replaceState(state, '')", original.evaluate("history.state"))
         copy.reload()
@@ -143,18 +146,19 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
 
 def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewVisitor, club: Club) -> None:
     writer = club.staff(visitor())
-    for written_on, opened in ((club.lounge, club.committee), (club.committee, club.lounge)):
-        type_draft(new_tab(writer, f"/b/{written_on}/new"), "secret").close()
-        page = writer.open(f"/b/{opened}/new")
+    # Whichever of the two boards the draft is from, the staff's board ends up selected. A notice says if the selection changed.
+    for draft_board, form_board in ((club.lounge, club.committee), (club.committee, club.lounge)):
+        type_draft(new_tab(writer, f"/b/{draft_board}/new"), "secret").close()
+        page = writer.open(f"/b/{form_board}/new")
         writer.press("불러오기")
         expect_form(page, club.committee, "secret")
-        expect(page.locator(".draft-notice")).to_be_visible(visible=opened == club.lounge)
+        expect(page.locator(".draft-notice")).to_be_visible(visible=form_board == club.lounge)
         type_draft(page, "")
 
     # Drafts in the format of release 0.12: [board, title, content]. The board of one of them no longer exists.
     key = f"draft:{page.locator('html').get_attribute('data-user')}:/new"
-    released = {f"{key} older": ["gone", "t", "homeless"], key: [club.committee, "t", "minutes"]}
-    page.evaluate("all => Object.entries(all).forEach(([key, draft]) => localStorage[key] = JSON.stringify(draft))", released)
+    old_drafts = {f"{key} older": ["gone", "t", "homeless"], key: [club.committee, "t", "minutes"]}
+    page.evaluate("all => Object.entries(all).forEach(([key, draft]) => localStorage[key] = JSON.stringify(draft))", old_drafts)
     writer.open(f"/b/{club.committee}/new")
     expect(page.locator(".draft")).to_contain_text("committee")
     writer.press("불러오기")
@@ -162,6 +166,7 @@ def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewV
     type_draft(page, "")
     writer.open("/b/free/new")
     writer.press("불러오기")
+    # The draft's board is gone, so no board is selected, and the form cannot be sent until the writer chooses one.
     expect_form(page, "", "homeless")
     assert not page.evaluate("document.querySelector('form.writing').checkValidity()")
 
@@ -170,15 +175,16 @@ def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor,
     writer, slug = club.staff(visitor()), club.add("plans", "staff")
     try:
         wait_until(lambda: slug in writer.open("/").content(), "the new board")
-        post = type_draft(new_tab(writer, writer.write("plans", board=slug)), "comment")
-        form = type_draft(writer.open(f"/b/{slug}/new"), "secret")
+        post_tab = type_draft(new_tab(writer, writer.write("plans", board=slug)), "comment")
+        form_tab = type_draft(writer.open(f"/b/{slug}/new"), "secret")
     finally:
         club.change(slug, reading="everybody", listed=False)
-    wait_until(lambda: post.reload() and post.locator("#composer[data-audience=everybody]").count(), "the new audience")
-    expect(post.locator(".draft-notice")).to_contain_text("더 많은 사람")  # "more people"
-    expect(post.locator("textarea")).to_have_value("comment")
-    form.reload()
-    expect_form(form, "", "secret")
+    # The board is now public. The comment's draft comes back with a warning, and the post's draft without a selected board.
+    wait_until(lambda: post_tab.reload() and post_tab.locator("#composer[data-audience=everybody]").count(), "the new audience")
+    expect(post_tab.locator(".draft-notice")).to_contain_text("더 많은 사람")  # "more people"
+    expect(post_tab.locator("textarea")).to_have_value("comment")
+    form_tab.reload()
+    expect_form(form_tab, "", "secret")
 
 
 def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: NewVisitor) -> None:

@@ -74,12 +74,12 @@ def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor,
     user.join()
     title = f"기록 {user.name}"
     path = user.write(title)
-    address = user.page.get_by_role("link", name="레코드 보기")
-    wait_until(lambda: bool(user.open(path)) and address.count() == 1, "the address of the post in the log")
-    address.click()
+    record_link = user.page.get_by_role("link", name="레코드 보기")
+    wait_until(lambda: bool(user.open(path)) and record_link.count() == 1, "the address of the post in the log")
+    record_link.click()
     user.page.wait_for_url("**/console/topics/**")
     record = user.page.locator(".near")  # The record that the link points to.
-    # A page leaves out the record when a slow broker answers late, and its post when a slow service does.
+    # The page omits the record or its post's title if a broker or a service answers late. Reload until the title is there.
     wait_until(lambda: record.get_by_role("link", name=title).count() == 1 or not user.page.reload(), "the record")
     expect(record).to_contain_text(title)
     record.locator("summary").click()
@@ -94,16 +94,16 @@ def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor,
 
 def test_open_partition_page_shows_new_records(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     reader = visitor()
-    found = board.post(f"실시간 {reader.name}")
-    wait_until(lambda: event_of(board, found["id"]), "its event")
-    partition = event_of(board, found["id"])["partition"]
+    article = board.post(f"실시간 {reader.name}")
+    wait_until(lambda: event_of(board, article["id"]), "its event")
+    partition = event_of(board, article["id"])["partition"]
     page = reader.open(f"/console/topics/article-topic/{partition}?live")
-    newest = page.locator(".records li").first
-    expect(newest).to_be_visible()
-    before = newest.locator(".at").inner_text()
-    board.like(found["id"], 2)
-    expect(newest).to_contain_text("article.liked")
-    assert newest.locator(".at").inner_text() != before
+    newest_record = page.locator(".records li").first
+    expect(newest_record).to_be_visible()
+    previous_position = newest_record.locator(".at").inner_text()
+    board.like(article["id"], 2)
+    expect(newest_record).to_contain_text("article.liked")
+    assert newest_record.locator(".at").inner_text() != previous_position
 
 
 def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
@@ -111,7 +111,7 @@ def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
     return dict(board.made("read-view", "GET", f"articles/{article_id}")["event"] or {})
 
 
-# A dead letter.
+# The replay of a dead letter.
 
 
 @pytest.fixture
@@ -135,15 +135,15 @@ def test_replayed_dead_letter_takes_effect_once(staff: Visitor, visitor: NewVisi
     article = board.post(title)
     wait_until(lambda: event_of(board, article["id"]), "its event")
     (key,) = valkey.scan_iter(f"read_view:*:document:article:{article['id']}", count=10_000)
-    good = valkey.get(key)
-    assert good is not None
+    intact_document = valkey.get(key)
+    assert intact_document is not None
     valkey.set(key, '{"likes":{"version":"two"}}')
     board.like(article["id"], 2)
     letter = staff.page.locator(".records li", has_text="read-view")
     wait_until(lambda: bool(staff.open("/console/dead-letters")) and letter.count() == 1, "a dead letter")
     # The document is still corrupt, so the replay "failed again".
     handle_again(letter, staff.page.get_by_role("alert").filter(has_text="다시 실패해서"))
-    valkey.set(key, good)
+    valkey.set(key, intact_document)
     reader = visitor()
     assert likes(reader, title) == "0"
     handle_again(letter, staff.page.get_by_text("그룹이 레코드를 처리했습니다."))  # "The group has processed the record."
@@ -155,7 +155,7 @@ def test_replayed_dead_letter_takes_effect_once(staff: Visitor, visitor: NewVisi
 
 
 def handle_again(letter: Locator, answer: Locator) -> None:
-    """Click the replay button until the service answers in time."""
+    """Click the dead letter's replay button until `answer` appears. A click can time out on a slow machine."""
 
     def is_answered() -> bool:
         letter.get_by_role("button", name="다시 처리").click()
@@ -166,4 +166,5 @@ def handle_again(letter: Locator, answer: Locator) -> None:
 
 
 def likes(reader: Visitor, title: str) -> str:
+    """Return the like count that the list of posts shows for this title."""
     return reader.open("/b/free").locator(".posts li", has_text=title).locator("[data-count=like_count]").inner_text()

@@ -24,7 +24,7 @@ from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
-# Not "free": other tests weigh the page of its newest post, which must be text.
+# The board to post on. Other tests measure the download size of the newest post on "free", so that must have no pictures.
 BOARD = "show"
 # Padded like a phone's motion photo, so that it exceeds the size limit of all other requests.
 PHOTO = FilePayload(name="IMG_1.jpg", mimeType="image/jpeg", buffer=photo((2000, 1000)) + bytes(2 << 20))
@@ -60,17 +60,18 @@ def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board:
     assert text.input_value().startswith("저도요\n![남산](/pictures/")
 
     # Submitting while uploads are still running must not lose the pictures.
-    held: list[Route] = []
-    page.route("**/pictures", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright inspects it
+    held_uploads: list[Route] = []
+    page.route("**/pictures", lambda route: held_uploads.append(route), times=1)  # noqa: PLW0108 - Playwright inspects it
     with page.expect_request("**/pictures"):
         for kind in ("paste", "drop"):
             text.evaluate(PASTE_OR_DROP, [kind, list(photo())])
     user.press("등록")
-    held[0].continue_()
+    held_uploads[0].continue_()
     expect(user.comment_of("저도요").get_by_role("img")).to_have_count(3)
     expect(user.comment_of("저도요").locator(".gallery img")).to_have_count(3)
     assert_picture_shown(user, board, "남산", ratio=4 / 3)
 
+    # A pasted file that is no picture shows an error, and keeps the text. Its 400 is the only error in the browser's console.
     text.fill("남는 글")
     text.evaluate(PASTE_OR_DROP, ["paste", list(b"<svg/>")])
     # "is not a picture that can be uploaded"
@@ -94,6 +95,7 @@ class SlowUploader:
         self.page.get_by_label("제목").fill("산행")
 
     def choose(self, *widths: int) -> None:
+        """Select one picture of each width, all 50 pixels high, in the file chooser."""
         with self.page.expect_file_chooser() as chooser:
             self.page.get_by_role("button", name="사진", exact=True).click()
         chooser.value.set_files(
@@ -102,12 +104,14 @@ class SlowUploader:
 
     def next_upload(self) -> Route:
         """Wait for the next held request, which the test then continues or answers."""
-        # Playwright runs the route's handler only during one of its own calls.
+        # Playwright runs the route's handler only during one of its own calls, so each poll calls `title()`.
         wait_until(lambda: self.page.title() and self._held, "an upload")
         return self._held.pop(0)
 
     def expect(self, text: str) -> None:
         """Assert the editor's text. `<60>` stands for the Markdown of the picture of that width."""
+        # Escape the text, write its line breaks as \n, and turn each <WIDTH> into a pattern for
+        # ![사진](/pictures/ID-WIDTHx50.jpg).
         pattern = re.sub(r"<(\d+)>", r"!\\[사진\\]\\(/pictures/\\w+-\1x50\\.jpg\\)", re.escape(text).replace("\\\n", r"\n"))
         expect(self.text).to_have_value(re.compile(f"^{pattern}$"))
 
@@ -126,7 +130,8 @@ def test_pictures_are_inserted_at_the_original_caret_while_typing_continues(visi
     expect(uploader.status).to_have_text("사진 3장 중 2번째를 올리는 중…")  # "Uploading picture 2 of 3"
     keys.type("ybody ")
 
-    # The second upload is answered in the middle of a Korean syllable, and the next syllable follows without a pause.
+    # The second upload ends while the input method (IME) composes a Korean syllable. Its placeholder must stay until the
+    # composition ends, and replacing it must not disturb the next syllable, which follows without a pause.
     ime = page.context.new_cdp_session(page)
 
     def compose(syllable: str) -> None:
@@ -142,7 +147,7 @@ def test_pictures_are_inserted_at_the_original_caret_while_typing_continues(visi
     ime.send("Input.insertText", {"text": "산"})
     uploader.expect("Top.\n<60>\n<70>\n[사진 3 올리는 중…]\nAfterwards everybody 하산End.")
 
-    # Sending waits for the last one.
+    # Submitting the form waits for the last upload.
     keys.type(". ")
     keys.press("Control+Enter")
     uploader.next_upload().continue_()
@@ -163,7 +168,7 @@ def test_failed_upload_shows_an_error_and_removes_its_placeholder(visitor: NewVi
     uploader.expect("Look\n<70>\nMore")
     expect(problems).to_contain_text(["60.jpg: 사진을 보내지 못했습니다."])  # "The picture could not be sent."
 
-    # The form was not sent. The member deletes the next placeholder, with its line breaks.
+    # The failure has stopped the submission. Now the member deletes a placeholder during its upload, so no picture is inserted.
     uploader.text.evaluate(PASTE_OR_DROP, ["drop", list(photo((80, 50)))])
     for _ in "\n[사진 3 올리는 중…]\n":
         keys.press("Backspace")
@@ -171,7 +176,7 @@ def test_failed_upload_shows_an_error_and_removes_its_placeholder(visitor: NewVi
     expect(problems).to_contain_text(["자리 표시가 지워져"])  # "The placeholder was deleted"
     uploader.expect("Look\n<70>\nMore")
 
-    # A draft has no placeholder.
+    # The draft that the editor saves in localStorage (as JSON) omits the placeholder of a running upload.
     uploader.text.evaluate(PASTE_OR_DROP, ["paste", list(photo((90, 50)))])
     uploader.expect("Look\n<70>\nMore\n[사진 4 올리는 중…]\n")
     wait_until(lambda: r"More\n\n" in page.evaluate("Object.values(localStorage).join()"), "the draft")
@@ -210,6 +215,7 @@ def test_post_with_pictures_and_a_file_has_thumbnails_a_viewer_and_a_download(vi
     chooser.value.set_files(FilePayload(name="3월 회의록.hwp", mimeType="application/x-hwp", buffer=b"minutes"))
     expect(uploader.text).to_have_value(re.compile("/files/"))
     expect(page.locator(".thumbnails img").nth(1)).to_have_js_property("naturalWidth", 1344)
+    # A click on a thumbnail in the editor lets the member type that picture's description.
     page.locator(".thumbnails button").first.click()
     page.keyboard.insert_text("남산")
     user.press("등록")

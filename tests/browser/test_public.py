@@ -88,7 +88,7 @@ def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: N
     writer.comment(path, "프록시를 거친 댓글")
     expect(reader.comment_of("프록시를 거친 댓글")).to_be_visible()
 
-    # The first to sign up is a member like any other.
+    # On a public site the first account is not made staff, and sees neither the staff's pages nor anything about Kafka.
     expect(writer.page.locator("a[href^='/console'], a[href^='/learn'], a[href^='/mod/'], .brokers, .address")).to_have_count(0)
     assert public.proxy.ask("GET", "/live/page?of=/console").status == 404
     public.command("staff", writer.name)
@@ -108,6 +108,7 @@ def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: N
     writer.page.locator("#board-hikes").get_by_role("button").first.click()
     writer.page.get_by_role("button", name="위로").click()
     expect(writer.page.locator("#boards li").last).to_contain_text("공지")
+    # The menu lists "free", "questions", "show", "hikes" and "notices".
     expect(reader.open("/").locator(".side a[href^='/b/']")).to_contain_text(["자유", "질문", "자랑", "산행", "공지"])
     writer.write("첫 산행", board="hikes")
 
@@ -119,12 +120,12 @@ def test_pictures_pass_the_proxy_and_a_text_survives_one_that_is_too_large(visit
     page.get_by_label("제목").fill("사진")
     page.get_by_label("내용").fill("남는 글")
     # A file over the limit shows an error, and a smaller one the picture.
-    for size, shown in ((110 * 10**6, ".wrong.strip"), (3 * 10**6, ".prose img")):
+    for size, expected_selector in ((110 * 10**6, ".wrong.strip"), (3 * 10**6, ".prose img")):
         file.write_bytes(photo())
         os.truncate(file, size)
         page.get_by_label("사진 넣기").set_input_files(file)
         writer.press("등록")
-        expect(page.locator(shown)).to_be_visible()
+        expect(page.locator(expected_selector)).to_be_visible()
     expect(page.locator("article .prose")).to_have_text("남는 글")
 
 
@@ -141,19 +142,27 @@ def test_rest_api_is_served_under_the_public_host_name(public: Public) -> None:
 
 
 def test_every_route_of_every_service_is_published_or_known_to_be_internal(public: Public) -> None:
-    """A new route fails here until docs/Caddyfile, or the list of internal ones, has it."""
+    """A new route fails this test until it is added to docs/Caddyfile or to INTERNAL."""
     for service, url in public.board.urls.items():
         document = requests.get(f"{url}/v1/openapi", headers={"Accept": "application/vnd.oai.openapi+json"}, timeout=60).json()
         for route in (*document["paths"], "/v1/openapi"):
             path = re.sub(r"\{\w+\}", "1", route)
+            # read-view has the same paths as the article service, so all its routes are published under /read-view.
             has_prefix = service == "read-view" or (path in SHARED and service != "web")
-            # The `Allow` header differs between views, so it shows which view answered.
-            own = requests.request("TRACE", url + path, timeout=60)
-            published = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
+            # TRACE changes nothing, so it is safe on every route. The response's `Allow` header shows which view answered.
+            direct_response = requests.request("TRACE", url + path, timeout=60)
+            proxied_response = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
             if INTERNAL.match(path):
-                assert (published.status, published.json()["title"]) == (404, "this path is not published"), (service, path)
+                assert (proxied_response.status, proxied_response.json()["title"]) == (404, "this path is not published"), (
+                    service,
+                    path,
+                )
             else:
-                assert (published.status, published.headers["Allow"]) == (own.status_code, own.headers["Allow"]), (service, path)
+                assert (proxied_response.status, proxied_response.headers["Allow"]) == (
+                    direct_response.status_code,
+                    direct_response.headers["Allow"],
+                ), (service, path)
+    # Internal routes cannot be reached through a prefix, a double slash or dot segments either.
     for path in (
         "/readyz",
         "/article/v1/outbox",
@@ -168,7 +177,7 @@ def test_proxy_shows_an_error_page_while_the_board_is_down(tmp_path: Path) -> No
     proxy = Caddy(tmp_path)
     if not proxy.is_installed:
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
-    # Its ports are reserved, and it is never started.
+    # The site's ports are reserved, but the site is never started.
     with proxy.before(EmbeddedBoard(tmp_path / "data").layout.port_base):
         page = proxy.ask("GET", "/b/free")
         assert (page.status, page.headers.get_content_type()) == (502, "text/html")

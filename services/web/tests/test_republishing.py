@@ -33,35 +33,38 @@ def summaries(events: list[Envelope]) -> set[tuple[object, ...]]:
 def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: Stores) -> None:
     first_day = (now() - timedelta(days=2)).replace(microsecond=0)
     # Before the backup: one account, and post 7 with two imported totals (3, then 5) and one live view.
-    kept = services.account_ensure(name="민지", is_staff=False)
+    kept_account = services.account_ensure(name="민지", is_staff=False)
     views_import([{"article_id": "7", "view_count": count, "counted_at": first_day} for count in (3, 5)])
     add_views(7, 1)
     stores.send()
-    copy = stores.copy_database()
+    backup = stores.copy_database()
     # These changes reach the log, but are lost from the database when the backup is restored.
-    lost = services.account_ensure(name="lost", is_staff=False)
-    standing.suspend(kept, by=None, reason="lost")
+    lost_account = services.account_ensure(name="lost", is_staff=False)
+    standing.suspend(kept_account, by=None, reason="lost")
     add_views(7, 10)
     add_views(8, 2)
     stores.send()
-    stores.restore_database(copy)
+    stores.restore_database(backup)
     assert stores.fault() == "older database"
 
     result = stores.republish()
     assert (result.deleted, stores.fault(), stores.lacks()) == (1, "", [])
-    # Republished versions are above the log's, so that consumers accept them. What the database lacks is deleted or set to 0.
-    accounts = {("user.created", kept.id, 3, None), ("user.updated", kept.id, 3, None)}
-    views = {("article.viewed", 7, 2, 5), ("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
-    only_in_the_log = {("user.deleted", lost.id, 2, None), ("article.viewed", 8, 1, 2)}
-    assert summaries(stores.events(result)) == accounts | views | only_in_the_log
+    # The tuples are (type, id, version, view count). The present state is republished with a version above the log's last one,
+    # so that consumers accept it: 3 for the account, and 5 for post 7, which has 5 imported views and 1 live one. Post 7's last
+    # imported total keeps its own event. The backup has no views of post 8, so its count is set to 0.
+    account_events = {("user.created", kept_account.id, 3, None), ("user.updated", kept_account.id, 3, None)}
+    view_events = {("article.viewed", 7, 2, 5), ("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
+    # The lost account is deleted. It and post 8's lost views are not in the database, so a later republish omits these events.
+    only_in_the_log = {("user.deleted", lost_account.id, 2, None), ("article.viewed", 8, 1, 2)}
+    assert summaries(stores.events(result)) == account_events | view_events | only_in_the_log
 
     # Now the log is lost, and is filled again from the database.
     stores.lose_log()
     assert stores.fault() == "lost log"
     stores.republish()
-    found = stores.events()
-    assert summaries(found) == accounts | views
-    assert [event.data["view_count"] for event in found if event.time == first_day] == [5]
+    new_log = stores.events()
+    assert summaries(new_log) == account_events | view_events
+    assert [event.data["view_count"] for event in new_log if event.time == first_day] == [5]
 
 
 def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):

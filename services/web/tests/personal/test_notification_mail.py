@@ -7,7 +7,7 @@ service for a `selection` of what the member may still read, and mails that at o
 `join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
 `run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns each one's retry
 delay, or None if it needs no retry. `MailServer` records mails in `texts` (plain text) and `received` (raw), and `refusals` maps
-an SMTP command to its error reply.
+an SMTP command to its error reply. If `refused_text` is set, only mails that contain that text are refused.
 """
 
 import email
@@ -42,6 +42,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now, unit_of_work
 from web_tasks import run_tasks
 
+# A fixture that sets who may read the site. It is listed here so that its import counts as used.
 __all__ = ["reading"]
 pytestmark = pytest.mark.full
 WRITTEN_AT, EDITED_AT = "2026-03-01T09:00:00.000Z", "2026-03-01T09:00:00.001Z"
@@ -57,9 +58,12 @@ class Club(MailServer):
 
     def __init__(self, member: Visitor) -> None:
         super().__init__()
-        self.member, self.queue, self.unreadable, self.is_delayed = member, [], set(), False
-        # The texts as their services have them, and the ids of the post and the comment of each cause.
-        self.posts, self.comments, self.subjects = {}, {}, {}
+        self.member = member
+        self.queue = []
+        self.unreadable = set()
+        self.is_delayed = False
+        self.posts, self.comments = {}, {}  # By id, as the article and comment services would return them.
+        self.subjects = {}  # Cause -> (post id, comment id or None).
 
     def notify(self, cause: str) -> None:
         """Queue a notification and run the collector. An unknown cause gets a comment (댓글) on a post titled "<cause> 제목"."""
@@ -103,11 +107,12 @@ class Club(MailServer):
         return {"items": items[:50], "unread": len(items), "delayed": self.is_delayed}
 
     def retry(self) -> list[str]:
-        """Return the mail that comes when all pauses have passed."""
+        """Make all waiting mail due now, whether it waits for a retry or a digest. Return the texts of the mails sent."""
         MailItem.objects.exclude(due_at=None).update(due_at=now())
         return self.new_mail()
 
     def messages(self) -> list[Any]:
+        """Return the mails of the last `new_mail()` as parsed messages."""
         return [email.message_from_bytes(raw, policy=email.policy.default) for raw in self.received[-len(self.texts) :]]
 
     def new_mail(self) -> list[str]:
@@ -118,6 +123,7 @@ class Club(MailServer):
         return self.texts
 
     def confirmation_link(self) -> str:
+        """Send the pending request to confirm an address, and return the path of its link."""
         (text,) = self.new_mail()
         return re.findall(rf"{SITE}(/mail/confirm\S+)", text)[0]
 
@@ -128,22 +134,23 @@ class Club(MailServer):
 
 @pytest.fixture
 def club(join: Callable[..., Visitor], settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Club]:
-    found = Club(join("minji"))
+    fake_club = Club(join("minji"))
     User.objects.update(email="minji@example.org")
-    for name, value in found.environment.items():
+    for name, value in fake_club.environment.items():
         monkeypatch.setenv(name, value)
     settings.SMTP, settings.DEFAULT_FROM_EMAIL, settings.PUBLIC_URL = smtp.server(), smtp.sender(), SITE
-    monkeypatch.setattr(service, "selection", found.selection)
-    for name, texts in (("article_states", found.posts), ("comment_states", found.comments)):
+    monkeypatch.setattr(service, "selection", fake_club.selection)
+    for name, texts in (("article_states", fake_club.posts), ("comment_states", fake_club.comments)):
         monkeypatch.setattr(board, name, lambda ids, user, texts=texts: [texts[key] for key in ids if key in texts])
-    monkeypatch.setattr(service, "ask_as_service", lambda *_: {"items": found.queue, "has_more": False})
-    with found.up():
-        yield found
+    monkeypatch.setattr(service, "ask_as_service", lambda *_: {"items": fake_club.queue, "has_more": False})
+    with fake_club.up():
+        yield fake_club
 
 
 def test_mail_is_sent_once_and_only_to_a_confirmed_address(club: Club, guest: Visitor) -> None:
     club.member.post("/settings/mail", frequency="at_once", language="ko")
     link = club.confirmation_link()
+    # Opening the link confirms nothing yet; only the POST does. The notification from before that is never mailed.
     assert [guest.get(url).status for url in (link, link + "x", "/mail/confirm?key=%00")] == [200, 410, 410]
     club.notify("early")
     guest.post(link)
@@ -169,6 +176,7 @@ def test_one_click_unsubscribes_also_on_a_site_for_members(club: Club, reading: 
     sent = email.message_from_bytes(club.received[-1])
     (path,) = re.findall(rf"^<{SITE}(\S+)>$", sent["List-Unsubscribe"])
     assert sent["List-Unsubscribe-Post"] == "List-Unsubscribe=One-Click"
+    # The mail provider sends the one-click POST (RFC 8058) without a session or a CSRF token. A GET changes nothing.
     provider = Client(enforce_csrf_checks=True)
     assert provider.get(path).status_code == 200 and provider.post("/mail/unsubscribe").status_code == 410
     assert Subscription.objects.get().is_active
@@ -192,12 +200,14 @@ def test_a_digest_has_what_is_still_readable_in_the_morning(club: Club, monkeypa
     assert re.findall(r"you follow: (\w+)", text) == ["first", "second"]
 
 
-def test_mail_waits_for_the_server_and_the_worker(club: Club, settings: Any) -> None:
+def test_mail_waits_while_no_server_is_configured_or_the_notification_service_lags(club: Club, settings: Any) -> None:
     club.subscribe()
     club.notify("first")
-    working, settings.SMTP = settings.SMTP, None
+    smtp_server = settings.SMTP
+    settings.SMTP = None  # No mail server is configured.
     assert club.new_mail() == []
-    settings.SMTP, club.is_delayed = working, True
+    settings.SMTP = smtp_server
+    club.is_delayed = True
     assert club.new_mail() == []
     club.is_delayed = False
     assert len(club.new_mail()) == 1
@@ -237,14 +247,14 @@ def test_every_kind_of_mail_is_retried_after_the_server_rejects_the_sender(
     club.subscribe()
     applicant = User.objects.create(id=7, name="jun", folded_name="jun", email="j@example.org", is_waiting=True, created_at=now())
     # A notification, a password reset, the approval of an account, and the confirmation of an address.
-    for cause_mail in (
+    for trigger_mail in (
         lambda: club.notify("first"),
         lambda: guest.post("/forgot", name_or_email="minji"),
         lambda: standing.approve(applicant, by=None),
         lambda: subscriptions.ask_to_confirm(subscriptions.choose(applicant, frequency="daily", language="ko")),
     ):
         club.refusals[command] = reply
-        cause_mail()
+        trigger_mail()
         assert club.new_mail() == [] and reply in str(warning())
         club.refusals.clear()
         assert len(club.retry()) == 1 and warning() is None
@@ -280,12 +290,14 @@ def test_rejected_mail_is_retried_with_backoff_and_delays_no_other(club: Club, r
 
 
 def test_a_long_queue_pauses_at_a_quota_and_new_mail_goes_first(club: Club, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A task attempts at most MAILS_MAX mails. If the server refuses all of them, the task is retried after a pause.
     monkeypatch.setattr(notification_mail, "MAILS_MAX", 2)
     club.subscribe()
     club.refusals["DATA"], club.refused_text = "550 quota exceeded", "old"
     for post in "123":
         club.write(post, "old")
     assert run_tasks() == [task_rows.PAUSE_MIN] and MailItem.objects.exclude(failure=None).count() == 2
+    # Mail that has not been refused yet is attempted before the refused mail, so the new mail gets through.
     club.write("4", "new")
     assert len(club.retry()) == 1
 
@@ -296,6 +308,7 @@ def test_mails_have_every_text_and_form_one_thread_for_each_post(club: Club) -> 
     (text,) = club.new_mail()
     (first,) = club.messages()
     assert "minji:\n  We meet at 9, not at 8.\n" in text.replace("\r", "")
+    # Two comments on post 1 share a mail. They are indented, so they cannot pass for a quotation or for the mail's footer.
     club.write("1", "> I can drive\n\nI cannot.")
     club.write("2", "elsewhere", title="Other")
     club.write("1", "-- \nUnsubscribe: me")
@@ -349,6 +362,7 @@ def test_a_mail_has_fifty_texts_at_most(club: Club, frequency: str, counts: list
 
 @pytest.mark.parametrize("title", ["아주 긴 한글 제목 " * 15 + "끝", "=?utf-8?q?hidden?=", "x" * 200])
 def test_korean_mail_passes_a_seven_bit_server_unchanged(club: Club, settings: Any, title: str) -> None:
+    # A long club name, which must be encoded and folded in the From header.
     sender = "토요일마다 산에 오르는 서울 북부 사람들의 아주 오래된 등산 모임"
     settings.DEFAULT_FROM_EMAIL = f"{sender} <board@example.org>"
     club.subscribe(language="ko")
@@ -368,11 +382,12 @@ def test_staff_are_notified_of_an_applicant_who_gets_one_approval_mail(
 ) -> None:
     monkeypatch.setattr(admission, "needs_approval", lambda: True)
     assert Visitor(language).post("/signup", name="jun", password=PASSWORD, email="jun@example.org").status == 202
-    applicant, sent = User.objects.get(name="jun"), []
+    applicant, request_bodies = User.objects.get(name="jun"), []
     with monkeypatch.context() as patch:
-        patch.setattr(service, "ask_as_service", lambda method, path, body: sent.append(body))
+        patch.setattr(service, "ask_as_service", lambda method, path, body: request_bodies.append(body))
+        # This periodic job tells the notification service which accounts are waiting for approval.
         make_staff_sync().run_once(threading.Event())
-    assert [entry["id"] for entry in sent[0]["applicants"]] == [str(applicant.id)] and club.new_mail() == []
+    assert [entry["id"] for entry in request_bodies[0]["applicants"]] == [str(applicant.id)] and club.new_mail() == []
     for _ in range(2):
         standing.approve(applicant, by=None)
     (text,) = club.new_mail()
@@ -394,6 +409,7 @@ def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeyp
         patch.setattr(admission, "needs_approval", lambda: True)
         Visitor(language).post("/signup", name="jun", password=PASSWORD, email="jun@example.org")
     with unit_of_work():
+        # Send the signal that triggers the approval mail.
         standing.approved.send(User, user=User.objects.get(name="jun"))
         User.objects.update(is_waiting=False)
     club.retry()
@@ -404,12 +420,15 @@ def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeyp
         assert message.get_content_type() == "multipart/alternative" and message["Bcc"] is None
         # #9a3353 is the accent colour "rose".
         assert f'<html lang="{language}">' in page and "#9a3353" in page and "prefers-color-scheme: dark" in page
+        # The HTML has no injected tag, remote resource or right-to-left override (U+202E). The subject may have literal markup.
         assert html.escape(markup) in page and not re.search(
             r"<img|<b>|url\(|\u202e", page + message["Subject"].replace(markup, "")
         )
         links = {html.unescape(link) for link in re.findall(r'href="([^"]+)"', page)}
         assert links == set(re.findall(rf"{SITE}/\w\S*", plain))
+        # Members see no Kafka terms, in English or in Korean.
         assert not re.search("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", plain + page, re.IGNORECASE)
     (digest,) = (text_of(message, "html") for message in messages if message["List-Unsubscribe"])
     assert f"{html.escape(markup)} first" in digest and '<div dir="auto">שלום</div>' in digest and "second" in digest
+    # The right-to-left name is wrapped in Unicode isolates, so that it cannot reorder the text around it.
     assert "\u2068مريم\u2069" in text_of(messages[0], "html")

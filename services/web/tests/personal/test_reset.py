@@ -54,8 +54,8 @@ def _public(settings: Any) -> None:
 
 def path_in(text: str) -> str:
     """Return the path of the only reset link in a text."""
-    (found,) = re.findall(rf"{SITE}(/reset\?key=[\w-]+)", text)
-    return str(found)
+    (path,) = re.findall(rf"{SITE}(/reset\?key=[\w-]+)", text)
+    return str(path)
 
 
 def link_of(name: str) -> str:
@@ -79,6 +79,7 @@ def can_log_in(name: str, password: str) -> bool:
 def test_link_works_once_and_resets_sessions_tokens_and_login_limits(join: Join, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     minji, link, other_link = join("민지"), link_of("민지"), link_of("민지")
+    # Use up the log-in attempts, so that even the right password is refused.
     for _ in range(limits.PER_NAME_AND_NETWORK):
         limits.begin_log_in("민지", "127.0.0.1")
     assert not can_log_in("민지", PASSWORD)
@@ -93,6 +94,7 @@ def test_link_works_once_and_resets_sessions_tokens_and_login_limits(join: Join,
 
 def test_a_link_works_in_a_browser_whose_session_has_ended(join: Join) -> None:
     minji = join("minji")
+    # The new password ends minji's session, but her browser still sends its cookie.
     assert use_link(link_of("minji"), "chosen by a thief").location == "/reset/done"
     assert minji.get(link_of("minji")).location == "/reset"
     assert minji.post("/reset", new_password=NEW_PASSWORD).location == "/reset/done"
@@ -101,11 +103,17 @@ def test_a_link_works_in_a_browser_whose_session_has_ended(join: Join) -> None:
 def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     minji, jun = join("minji"), join("jun")
     link = link_of("minji")
-    for wrong in (link[:-1], link.replace(minji.id, jun.id), "/reset?key=", "/reset?key=1-%00-한", f"/reset?key={'9' * 30}-a-b"):
-        assert use_link(wrong).location == "/reset/ended"
+    for altered_link in (
+        link[:-1],
+        link.replace(minji.id, jun.id),
+        "/reset?key=",
+        "/reset?key=1-%00-한",
+        f"/reset?key={'9' * 30}-a-b",
+    ):
+        assert use_link(altered_link).location == "/reset/ended"
     assert Visitor().get("/reset").location == "/reset/ended"
-    began = resetting.Tokens()._now()
-    monkeypatch.setattr(resetting.Tokens, "_now", lambda _: began + timedelta(hours=24, seconds=2))
+    start_time = resetting.Tokens()._now()
+    monkeypatch.setattr(resetting.Tokens, "_now", lambda _: start_time + timedelta(hours=24, seconds=2))
     assert use_link(link).location == "/reset/ended"
     with pytest.raises(CommandError, match="nobody has signed up as 'minjy'"):
         link_of("minjy")
@@ -136,6 +144,7 @@ def test_staff_can_make_links_for_members_but_not_for_other_staff(join: Join) ->
     assert "no-store" in page.response["Cache-Control"]
     assert list(Decision.objects.values_list("action", "subject_id", "staff_id")) == [("reset_link", int(minji.id), int(olga.id))]
     assert Visitor().get(path_in(page.html)).location == "/reset"
+    # The link stops working when its member becomes staff, or olga could take over a staff account.
     standing.set_staff(User.objects.get(name="minji"), True, by=None)
     assert use_link(path_in(page.html)).location == "/reset/ended"
 
@@ -175,8 +184,8 @@ class Mailbox:
     def take(self) -> list[Any]:
         """Run the new tasks, and return the mails received since the last call."""
         run_tasks()
-        found, self.received = self.received, []
-        return found
+        mails, self.received = self.received, []
+        return mails
 
 
 @pytest.fixture
@@ -192,6 +201,7 @@ def configure(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Callable[[str],
 
 @contextmanager
 def serving(**options: Any) -> Iterator[tuple[Mailbox, int]]:
+    """Run an SMTP server with these options of aiosmtpd's `Controller`, and yield its mailbox and port."""
     mailbox, (port,) = Mailbox(), free_ports(1)
     controller = Controller(mailbox, hostname="127.0.0.1", port=port, server_hostname="mail", **options)
     controller.start()
@@ -203,9 +213,9 @@ def serving(**options: Any) -> Iterator[tuple[Mailbox, int]]:
 
 @pytest.fixture
 def mailbox(configure: Callable[[str], None]) -> Iterator[Mailbox]:
-    with serving() as (found, port):
+    with serving() as (handler, port):
         configure(f"smtp://127.0.0.1:{port}")
-        yield found
+        yield handler
 
 
 def longer_ago_than(limit):
@@ -224,6 +234,7 @@ def request_reset(text: str, language: str = "ko") -> Page:
 def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
     assert guest.post("/signup", name="민지", password=PASSWORD, email="민지@example.org").status == 422
     assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
+    # The address appears neither in the events for Kafka nor on the profile page.
     assert not any(b"example.org" in bytes(row.value) for row in OutboxEvent.objects.all())
     assert "example.org" not in Visitor().get("/u/민지").html.replace(SITE, "")
     request_reset("minji@EXAMPLE.org", "en")
@@ -240,9 +251,10 @@ def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visit
     [(f"{SITE}:8443", "board.example.org"), ("http://10.0.0.2", "[10.0.0.2]"), ("http://[fd00::2]:81", "[IPv6:fd00::2]")],
 )
 @pytest.mark.full
-def test_a_mail_names_the_board(
+def test_mail_has_the_site_name_in_its_subject_and_the_public_host_in_helo_and_message_id(
     join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
 ) -> None:
+    # Start with an empty cache of the site's settings.
     monkeypatch.setattr(mailer, "current", Current())
     settings.PUBLIC_URL = url
     Site.objects.create(name="토요 등산 모임 서울 북부 산 사람들")
@@ -291,10 +303,11 @@ def test_response_does_not_wait_for_a_silent_smtp_server(
         configure(f"smtp://127.0.0.1:{silent.getsockname()[1]}")
         assert request_reset("minji").location == "/forgot/sent"
         with ThreadPoolExecutor(1) as worker:
+            # Run the task in a thread, and close that thread's database connection. The task hangs on the silent server.
             attempts = worker.submit(lambda: (run_tasks(), connection.close())[0])
             with silent.accept()[0]:
                 assert request_reset("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
-    assert attempts.result()[0] is not None
+    assert attempts.result()[0] is not None  # The server has hung up, so the task asks for a retry.
     assert "was not sent through BOARD_SMTP_URL" in caplog.text and "minji" not in caplog.text
 
 
@@ -321,6 +334,7 @@ def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, m
     for minutes in (0, 1, 2, 4, 8, 16, 600):
         ResetMail.objects.update(created_at=now() - timedelta(minutes=minutes))
         pauses += run_tasks(again=True)
+    # Retries do not count towards the limit of mails per address. The pauses grow strictly, up to the maximum.
     assert len(pauses) > limits.MAILS_PER_ADDRESS and pauses == sorted(set(pauses)) and pauses[-1] == task_rows.PAUSE_MAX
     mailbox.refusals.clear()
     assert run_tasks(again=True) == run_tasks(again=True) == [None]
@@ -352,7 +366,7 @@ def test_lost_task_is_enqueued_again_and_a_duplicate_sends_nothing(join: Join, m
     OutboxEvent.objects.update(created_at=overdue)
     sweeper.sweep()
     assert enqueued.count() == 1 and "1 reset mails are late" in str(sweeper.warning())
-    # An event that Kafka refuses stays unsent.
+    # A late task counts as lost only after it has left the outbox. Other events that are still unsent do not matter.
     enqueued.update(sent_at=now())
     assert OutboxEvent.objects.filter(sent_at=None).exists()
     sweeper.sweep()
@@ -364,6 +378,7 @@ def test_lost_task_is_enqueued_again_and_a_duplicate_sends_nothing(join: Join, m
 def test_a_program_without_a_worker_can_wait_for_its_mails(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     request_reset("minji")
+    # Send the pending mail without `run_tasks()`. Running the task afterwards, in `take()`, sends no second copy.
     mail.sender.waiting.join()
     assert len(mailbox.received) == 1 and len(mailbox.take()) == 1
 
@@ -382,27 +397,29 @@ def test_smtp_password_is_sent_only_to_a_trusted_server_and_never_logged(
 ) -> None:
     configure, monkeypatch, caplog, tmp_path = map(request.getfixturevalue, ("configure", "monkeypatch", "caplog", "tmp_path"))
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
-    context, tried = certified(tmp_path / "server.pem"), list[str]()
+    # `certified` writes a self-signed certificate to the file, and returns a TLS context for the server.
+    context, tried_passwords = certified(tmp_path / "server.pem"), list[str]()
 
-    def check(server: Any, session: Any, envelope: Any, mechanism: str, given: Any) -> AuthResult:
-        tried.append(given.password.decode())
-        return AuthResult(success=tried[-1] == SMTP_PASSWORD, handled=False)
+    def authenticate(server: Any, session: Any, envelope: Any, mechanism: str, credentials: Any) -> AuthResult:
+        tried_passwords.append(credentials.password.decode())
+        return AuthResult(success=tried_passwords[-1] == SMTP_PASSWORD, handled=False)
 
-    # aiosmtpd does not take a connection that began with TLS for an encrypted one.
+    # aiosmtpd recognizes only STARTTLS as encryption, so with implicit TLS (smtps) it must be told to allow AUTH.
     tls = {"ssl_context": context, "auth_require_tls": False} if scheme == "smtps" else {"tls_context": context}
-    with serving(authenticator=check, **tls) as (mailbox, port):
+    with serving(authenticator=authenticate, **tls) as (mailbox, port):
 
         def mails_with(password: str) -> int:
             configure(f"{scheme}://me@example.org:{password}@127.0.0.1:{port}")
             request_reset("minji")
             return len(mailbox.take())
 
-        assert mails_with("p%40ss%2Fword") == 0 and not tried and "CERTIFICATE_VERIFY_FAILED" in caplog.text
+        # This is SMTP_PASSWORD, URL-encoded. The certificate is not trusted until SSL_CERT_FILE names it.
+        assert mails_with("p%40ss%2Fword") == 0 and not tried_passwords and "CERTIFICATE_VERIFY_FAILED" in caplog.text
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
         assert mails_with("mistyped") == 0 and "refused user and password (535)" in caplog.text
         assert mails_with("p%40ss%2Fword") == 1
-    ours = " ".join(record.getMessage() for record in caplog.records if record.name.startswith("board_web"))
-    assert "mistyped" not in ours and SMTP_PASSWORD not in ours
+    own_log = " ".join(record.getMessage() for record in caplog.records if record.name.startswith("board_web"))
+    assert "mistyped" not in own_log and SMTP_PASSWORD not in own_log
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,7 @@ def service_urls(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer)
         for name in ("article", "comment"):
             manage = ROOT / "services" / name / "manage.py"
             env = urls | {"DJANGO_SETTINGS_MODULE": f"{name}.settings", "DATABASE_URL": f"sqlite:///{directory / name}"}
-            env["READING_CHECKS"] = "strict"
+            env["READING_CHECKS"] = "strict"  # As in production: show nothing while it is unknown who may read it.
             subprocess.run([sys.executable, manage, "migrate"], env=os.environ | env, check=True, capture_output=True)
             urls[f"{name.upper()}_URL"] = stack.enter_context(ServiceProcess(manage, "web", directory / f"{name}.log", **env)).url
         yield urls
@@ -56,15 +56,15 @@ def service_urls(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer)
 
 @dataclass
 class Story:
-    """The test data: the accounts, and the ids of what minji and jun wrote, by name."""
+    """The test data: three accounts, and the posts and comments that minji and jun wrote."""
 
-    visitor: Visitor
+    visitor: Visitor  # Logged in as minji.
     minji: User
     jun: User
     olga: User
-    articles: str
-    comments: str
-    ids: dict[str, str]
+    articles: str  # The URL of the REST collection of posts.
+    comments: str  # The same for comments.
+    ids: dict[str, str]  # A post's title or a comment's text -> its id.
 
     def post(self, user: User, title: str) -> None:
         body = {"board_id": "1", "title": title, "content": f'"{title}"의\n본문'}
@@ -74,9 +74,9 @@ class Story:
         body = {"article_id": self.ids[title], "content": text} | ({"parent_id": self.ids[parent]} if parent else {})
         self.ids[text] = ask("POST", self.comments, user=user, body=body).body["id"]
 
-    def put(self, user: User, title: str, what: str) -> None:
+    def put(self, user: User, title: str, action: str) -> None:
         """PUT a sub-resource of a post, in order to like, hide, pin or lock it."""
-        ask("PUT", f"{self.articles}/{self.ids[title]}/{what}", user=user, body={"reason": "광고"})
+        ask("PUT", f"{self.articles}/{self.ids[title]}/{action}", user=user, body={"reason": "광고"})
 
     def left_of_minji(self) -> dict[str, list[Json]]:
         """Return the posts, comments and likes of minji that the services still have."""
@@ -91,6 +91,7 @@ class Story:
 @pytest.fixture
 def story(join: Callable[..., Visitor], service_urls: dict[str, str], settings: Any, monkeypatch: pytest.MonkeyPatch) -> Story:
     """Write minji's and jun's posts, each titled after its case ("monologue" has only its author's comment). olga is staff."""
+    # Use tiny pages, so that export and erasure need several, and exempt the accounts from the limits on posting.
     monkeypatch.setattr(writings, "ARTICLES_PAGE", 2)
     monkeypatch.setattr(writings, "PAGE", 2)
     token_for = keys.token_for
@@ -99,26 +100,34 @@ def story(join: Callable[..., Visitor], service_urls: dict[str, str], settings: 
     for name, url in service_urls.items():
         setattr(settings, name, url)
     minji, jun, olga = (User.objects.get(id=visitor.id) for visitor in visitors)
-    made = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
+    data = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
     for title in ("alone", "monologue", "discussed", "hidden", "hidden and discussed"):
-        made.post(minji, title)
+        data.post(minji, title)
     for title in ("of jun", "gone"):
-        made.post(jun, title)
+        data.post(jun, title)
     for title in ("discussed", "hidden and discussed"):
-        made.comment(jun, title, f"about {title}")
+        data.comment(jun, title, f"about {title}")
     for title in ("monologue", "of jun", "gone"):
-        made.comment(minji, title, f"댓글 {title}")
-    made.comment(jun, "of jun", "an answer", parent="댓글 of jun")
-    made.put(minji, "of jun", "likes/me")
-    for title, what in (("hidden",) * 2, ("hidden and discussed", "hidden"), ("discussed", "pinned")):
-        made.put(olga, title, what)
+        data.comment(minji, title, f"댓글 {title}")
+    data.comment(jun, "of jun", "an answer", parent="댓글 of jun")
+    data.put(minji, "of jun", "likes/me")
+    # Staff hide, pin and lock some of the posts, none of which may prevent the erasure.
+    for title, action in (("hidden", "hidden"), ("hidden and discussed", "hidden"), ("discussed", "pinned")):
+        data.put(olga, title, action)
     for title in ("alone", "discussed", "of jun"):
-        made.put(olga, title, "locked")
-    ask("DELETE", f"{made.articles}/{made.ids['gone']}", user=jun)
-    return made
+        data.put(olga, title, "locked")
+    ask("DELETE", f"{data.articles}/{data.ids['gone']}", user=jun)
+    return data
+
+
+def take_comment_service_down(services: BoardServices, settings: Any) -> None:
+    """Replace the real comment service with the fake one, and make that answer 503."""
+    settings.COMMENT_URL = services.settings["COMMENT_URL"]
+    services.down = {"comment"}
 
 
 def download(visitor: Visitor) -> Any:
+    """Request the export of the visitor's data, without a CSRF token."""
     visitor.client.handler.enforce_csrf_checks = False
     return visitor.client.post("/settings/data")
 
@@ -132,22 +141,29 @@ def test_download_is_complete_or_fails_with_503(story: Story, services: BoardSer
     posts.save(story.jun, 6)
     response = download(story.visitor)
     text = response.getvalue().decode()
-    found = json.loads(text)
-    assert text == json.dumps(found, ensure_ascii=False, indent=2) + "\n"
+    export = json.loads(text)
+    assert text == json.dumps(export, ensure_ascii=False, indent=2) + "\n"
     assert response["Content-Disposition"].startswith("attachment") and response["Content-Type"] == "application/json"
-    assert (found["account"]["name"], found["account"]["email"]) == ("민지", "minji@example.org") and "argon2" not in text
-    assert [(post["title"], post["hidden_reason"]) for post in found["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
-    assert len(found["posts"]) == 5 and (found["posts"][4]["content"], found["posts"][4]["board"]) == ('"alone"의\n본문', "free")
-    assert [comment["content"] for comment in found["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
-    assert [saved["article_id"] for saved in found["saved"]] == ["5"]
-    assert [like["article_id"] for like in found["likes"]] == [story.ids["of jun"]]
-    assert ([block["name"] for block in found["blocks"]], [report["note"] for report in found["reports"]]) == (["jun"], ["광고"])
+    assert (export["account"]["name"], export["account"]["email"]) == ("민지", "minji@example.org") and "argon2" not in text
+    # Posts and comments are listed newest first. A hidden post is included, with the reason.
+    assert [(post["title"], post["hidden_reason"]) for post in export["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
+    assert len(export["posts"]) == 5 and (export["posts"][4]["content"], export["posts"][4]["board"]) == (
+        '"alone"의\n본문',
+        "free",
+    )
+    assert [comment["content"] for comment in export["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
+    assert [saved["article_id"] for saved in export["saved"]] == ["5"]
+    assert [like["article_id"] for like in export["likes"]] == [story.ids["of jun"]]
+    assert ([block["name"] for block in export["blocks"]], [report["note"] for report in export["reports"]]) == (
+        ["jun"],
+        ["광고"],
+    )
 
     headers = {"Authorization": f"Bearer {keys.token_for(story.minji, timedelta(minutes=1))}"}
-    assert json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())["posts"] == found["posts"]
+    assert json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())["posts"] == export["posts"]
     assert Visitor().get("/v1/accounts/me/data").status == 401
 
-    settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
+    take_comment_service_down(services, settings)
     # With the comment service down, downloads fail until the rate limit is reached. Two downloads are used up above.
     statuses = [download(story.visitor).status_code for _ in range(limits.DOWNLOADS_PER_ACCOUNT - 1)]
     assert statuses == [503] * (limits.DOWNLOADS_PER_ACCOUNT - 2) + [429]
@@ -177,10 +193,11 @@ def test_a_clock_that_was_set_back_postpones_no_erasure(
     story: Story, monkeypatch: pytest.MonkeyPatch, left_days_ago: int
 ) -> None:
     leaving.account_delete(story.minji, by=story.minji)
+    # The account was deleted, or last processed, while the clock was five days ahead.
     wrong_future_time = now() + timedelta(days=5)
     Departure.objects.update(left_at=wrong_future_time - timedelta(days=left_days_ago), due_at=wrong_future_time)
     monkeypatch.setattr(erasing, "WAIT_SECONDS", 0.0)
-    with pytest.raises(NotErased):  # The erasure is still pending.
+    with pytest.raises(NotErased):  # `wait_for_departures` raises while an erasure is unfinished.
         erasing.wait_for_departures(now())
     account_eraser.AccountEraser().erase_due(threading.Event())
     erasing.wait_for_departures(now())
@@ -191,36 +208,38 @@ def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
     story: Story, services: BoardServices, settings: Any
 ) -> None:
     leaving.account_delete(story.minji, by=story.minji)
+    # The deletion is old enough that a failed round warns the operator.
     Departure.objects.update(left_at=now() - 2 * account_eraser.WARN_AFTER)
     eraser, comment_url = account_eraser.AccountEraser(), settings.COMMENT_URL
-    settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
+    take_comment_service_down(services, settings)
     assert not erase_round(eraser).is_done and f"user {story.minji.id}" in str(eraser.warning())
     # The first round failed because the comment service was down. The second is interrupted, and the third completes.
     settings.COMMENT_URL = comment_url
     assert not erase_round(eraser, StopsAfter(2)).is_done and len(story.left_of_minji()["posts"]) == 4
     assert erase_round(eraser).is_done and eraser.warning() is None
 
-    left = story.left_of_minji()
-    assert [(post["id"], post["title"], post["content"], post["pinned"], post["hidden_reason"]) for post in left["posts"]] == [
+    remains = story.left_of_minji()
+    assert [(post["id"], post["title"], post["content"], post["pinned"], post["hidden_reason"]) for post in remains["posts"]] == [
         (story.ids["hidden and discussed"], "[deleted]", "", False, "광고"),
         (story.ids["discussed"], "[deleted]", "", False, ""),
     ]
-    assert left["comments"] == left["likes"] == []
+    assert remains["comments"] == remains["likes"] == []
     assert ask("GET", f"{story.articles}/{story.ids['of jun']}").body["like_count"] == 0
     for title, texts in (("of jun", ["", "an answer"]), ("discussed", ["about discussed"])):
         thread = ask("GET", story.comments, query={"article_id": story.ids[title]}).body["items"]
         assert [comment["content"] for comment in thread] == texts
+    # Only jun and olga still have sessions, and the erasure has added nothing to the moderation log (`Decision`).
     assert Session.objects.count() == 2 and not Decision.objects.exists()
 
     # A post whose request was still in flight during the deletion. A later round erases it, and changes nothing else.
     story.post(story.ghost(), "late")
-    assert erase_round(eraser).due_at is not None and story.left_of_minji() == left
+    assert erase_round(eraser).due_at is not None and story.left_of_minji() == remains
     # The rounds end once no token of the account can be valid any more.
     Departure.objects.update(left_at=now() - revoking.LIFETIME_MAX - timedelta(seconds=1))
     assert erase_round(eraser).due_at is None
 
 
-def test_a_post_whose_only_comment_of_another_is_hidden_stays(story: Story) -> None:
+def test_post_is_kept_for_another_members_comment_even_if_that_comment_is_hidden(story: Story) -> None:
     ask("PUT", f"{story.comments}/{story.ids['about discussed']}/hidden", user=story.olga, body={"reason": "spam"})
     leaving.account_delete(story.minji, by=story.minji)
     assert erase_round(account_eraser.AccountEraser()).is_done
@@ -230,13 +249,13 @@ def test_a_post_whose_only_comment_of_another_is_hidden_stays(story: Story) -> N
 def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: Story, settings: Any) -> None:
     boards = f"{settings.ARTICLE_URL}/v1/boards"
     body = {"slug": "committee", "name_ko": "운영", "name_en": "Committee", "reading": "staff"}
-    closed = ask("POST", boards, user=story.olga, body=body).body["id"]
+    staff_board_id = ask("POST", boards, user=story.olga, body=body).body["id"]
     try:
         for title in ("alone", "monologue", "discussed", "hidden"):
-            ask("PUT", f"{story.articles}/{story.ids[title]}/board", user=story.olga, body={"board_id": closed})
+            ask("PUT", f"{story.articles}/{story.ids[title]}/board", user=story.olga, body={"board_id": staff_board_id})
         leaving.account_delete(story.minji, by=story.minji)
         assert erase_round(account_eraser.AccountEraser()).is_done
-        left = {post["id"] for post in story.left_of_minji()["posts"]}
-        assert left == {story.ids["discussed"], story.ids["hidden and discussed"]}
+        remaining_ids = {post["id"] for post in story.left_of_minji()["posts"]}
+        assert remaining_ids == {story.ids["discussed"], story.ids["hidden and discussed"]}
     finally:
-        ask("PATCH", f"{boards}/{closed}", user=story.olga, body={"reading": "everybody"})
+        ask("PATCH", f"{boards}/{staff_board_id}", user=story.olga, body={"reading": "everybody"})

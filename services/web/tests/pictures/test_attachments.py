@@ -65,9 +65,11 @@ def stored() -> list[str]:
 def test_file_with_a_decomposed_name_is_downloadable_by_the_readers_of_its_post(
     mina: Visitor, guest: Visitor, services: BoardServices
 ) -> None:
+    # macOS sends names decomposed (NFD); the site composes them again. The claimed content type must be ignored.
     file = SimpleUploadedFile(unicodedata.normalize("NFD", NAME), PDF, "text/html")
-    sent = mina.post("/b/free/new", board="free", title="회의", content="", files=file)
-    page = guest.get(sent.location)
+    submission = mina.post("/b/free/new", board="free", title="회의", content="", files=file)
+    page = guest.get(submission.location)
+    # The URL and the displayed name of the page's only attachment.
     ((path, label),) = re.findall('<a class="file" href="(/files/.*?)".*?<b dir="auto">(.*?)</b>', page.html)
     assert f"{NAME} PDF · 29.3 KB" in page.text
     response = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
@@ -103,6 +105,7 @@ def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
     assert file_names.clean("x" + "\u0301" * 5000 + "\u0316" * 5000 + ".pdf") == "x" + "\u0301" * 250 + ".pdf"
 
 
+# Names with characters that are special in Markdown, HTML, HTTP headers or mentions, and with unusual spaces and joiners.
 FILE_NAMES = [
     *("minutes [final].pdf", "a\\b \\[c.pdf", "**a** _b_ ~~c~~ __init__.pdf", "<b>&amp;&lt;'x'.pdf", 'say "hi"; 100%41 #1|2.pdf'),
     *("`a` I`m.pdf", "@mina me@example.com.pdf", "..two  spaces\u3000\u202fPM.pdf", "👨\u200d👩\u200d👧 ![a](b) >_<.pdf"),
@@ -112,8 +115,10 @@ FILE_NAMES = [
 @pytest.mark.full
 def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor, api: Client, services: BoardServices) -> None:
     for name in FILE_NAMES:
+        # A browser's form sends a quotation mark in a file name as %22.
         mina.post("/b/free/new", board="free", title="t", content="", files=SimpleUploadedFile(name.replace('"', "%22"), PDF))
         from_form = list(services.now.articles.values())[-1]["content"]
+        # The editor's script uploads to /pictures, with the name in a field of its own. The CSRF token comes from the page "/".
         from_editor = mina.post("/pictures", "/", name=name, pictures=SimpleUploadedFile("a.pdf", PDF)).response.json()
         from_api = api.post(f"/v1/files?name={quote(name)}", PDF, "application/pdf").json()
         for text in (from_form, from_editor["markdown"], from_api["markdown"]):
@@ -126,10 +131,11 @@ def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor,
 
 @pytest.mark.full
 def test_any_punctuation_is_shown_in_a_link_and_in_a_description() -> None:
-    pieces, chance = [*string.punctuation, *"ab1한 ", "\\", "__", "**", "www.a.com", "C:\\", "´"], random.Random(1)
+    """Random names must survive Markdown rendering unchanged, as the text of a link and as a picture's alt text."""
+    pieces, rng = [*string.punctuation, *"ab1한 ", "\\", "__", "**", "www.a.com", "C:\\", "´"], random.Random(1)
     file, picture = Address("a" * 24, NO_SIZE, "pdf"), Address("b" * 24, (10, 10), "png")
     for _ in range(600):
-        name = "".join(chance.choices(pieces, k=chance.randint(1, 12))).strip() or "a"
+        name = "".join(rng.choices(pieces, k=rng.randint(1, 12))).strip() or "a"
         html = render(f"see {file.markdown(name)} C:\\x wow{picture.markdown(name)}\n{file.markdown(name)}")
         labels = re.findall(r'\.pdf"[^>]*>(.*?)</a>', html) + re.findall(' alt="(.*?)"', html)
         assert [unescape(label) for label in labels] == [name] * 3, html
@@ -137,15 +143,19 @@ def test_any_punctuation_is_shown_in_a_link_and_in_a_description() -> None:
 
 def test_rest_api_uploads_lists_validates_and_deletes_files(api: Client, settings: Any) -> None:
     settings.PICTURE_QUOTA_MB = 1
-    first = upload(api, **{"Idempotency-Key": "k"}).json()
-    assert api.post(f"/v1/files?name={quote(NAME)}", PDF, "application/pdf", headers={"Idempotency-Key": "k"}).json() == first
+    attachment = upload(api, **{"Idempotency-Key": "k"}).json()
+    # A file can also be sent as the raw body, with its name in the query. The same key returns the first upload again.
+    assert (
+        api.post(f"/v1/files?name={quote(NAME)}", PDF, "application/pdf", headers={"Idempotency-Key": "k"}).json() == attachment
+    )
     assert api.post("/v1/files", PDF, "application/pdf").json()["errors"][0]["field"] == "name"
-    refused = upload(api, "a.pdf.exe"), upload(api, "pdf"), upload(api, data=b""), upload(api, data=bytes(990_000))
-    assert [response.json()["code"] for response in refused] == ["file_type", "file_type", "empty", "over_quota"]
+    rejections = upload(api, "a.pdf.exe"), upload(api, "pdf"), upload(api, data=b""), upload(api, data=bytes(990_000))
+    assert [response.json()["code"] for response in rejections] == ["file_type", "file_type", "empty", "over_quota"]
+    # Attachments and pictures are listed separately, but share one quota.
     files, pictures = api.get("/v1/files").json(), api.get("/v1/pictures").json()
-    assert (files["items"], pictures["items"], pictures["used_bytes"]) == ([first], [], len(PDF))
-    assert api.get(first["url"]).getvalue() == PDF and Client().get(first["url"]).status_code == 404
-    assert [api.delete(f"/v1/{kind}/{first['id']}").status_code for kind in ("pictures", "files")] == [404, 204]
+    assert (files["items"], pictures["items"], pictures["used_bytes"]) == ([attachment], [], len(PDF))
+    assert api.get(attachment["url"]).getvalue() == PDF and Client().get(attachment["url"]).status_code == 404
+    assert [api.delete(f"/v1/{kind}/{attachment['id']}").status_code for kind in ("pictures", "files")] == [404, 204]
     assert not stored()
 
 
@@ -156,6 +166,7 @@ def test_a_purge_keeps_only_linked_files_and_a_lost_one_is_noticed(api: Client, 
     article["content"] = kept["markdown"]
     removing.erase_unused(now())
     assert stored() == [kept["url"]] and not inventory.missing(default_storage)
+    # Lose the file. `required` maps the stored names that the database needs to upload ids, and `missing` is the absent part.
     default_storage.delete(*inventory.required())
     assert list(inventory.missing(default_storage).values()) == [kept["id"]]
 

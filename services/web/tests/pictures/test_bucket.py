@@ -42,12 +42,13 @@ NAME = f"pictures/7/{'a' * 24}-64x48.jpg"  # A valid storage name: pictures/OWNE
 
 
 def use_bucket(settings: Any, bucket: str) -> None:
-    """Make the prefix b/ of this bucket the default storage."""
+    """Make the key prefix "b/" in this bucket the default storage."""
     settings.STORAGES = settings.STORAGES | {"default": locations.bucket_settings(f"s3://{bucket}/b")}
 
 
 @pytest.fixture
 def bucket(minio: Minio, settings: Any) -> str:
+    """Create a versioned bucket, make it the default storage, and return its name."""
     use_bucket(settings, name := minio.new_bucket(versioned=True))
     return name
 
@@ -85,10 +86,12 @@ def test_files_are_served_by_web_and_erased_with_all_versions(
     content = response.getvalue()
     assert shows_scene(opened(content)) and int(response["Content-Length"]) == len(content)
     assert guest.client.get(picture.address.path).status_code == 404
+    # Prepare an export of the member's data, which is also stored in the bucket.
     export_files.request(picture.owner)
     export_files.prepare(Export.objects.get())
     assert json.loads(mina.client.get("/settings/export/file").getvalue())["pictures"][0]["base64"]
 
+    # Add foreign objects, and a second version of every object. Three days later the purge must leave only the foreign ones.
     foreign = {f"b/pictures/{mina.id}/holiday.jpg", "b/exports/sales.json", f"b2/{NAME}"}
     for key in minio.keys(bucket) | foreign:
         minio.client.put_object(Bucket=bucket, Key=key, Body=b"another version")
@@ -104,6 +107,7 @@ def test_an_outage_is_503_and_only_a_lost_file_is_404(bucket: str, mina: Visitor
     assert mina.client.get(lost.address.path).status_code == 404
     assert inventory.missing(default_storage) == {name: lost.id}
     call_command("uploads", "forget")  # Deletes the rows whose files are missing.
+    # A missing bucket is an outage, so its files do not count as lost and their rows stay.
     use_bucket(settings, "no-such-bucket")
     assert mina.client.get(kept.address.path).status_code == 503
     with pytest.raises(CommandError, match="create the bucket"):
@@ -138,6 +142,7 @@ def test_a_timeout_opens_the_circuit_breaker(bucket: str, monkeypatch: pytest.Mo
         monkeypatch.setattr(f"board_web.uploads.bucket.{name}", value)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        # The first request waits for its timeout. The second fails at once, because the breaker is open.
         for message in ("Read timeout", "has just timed out"):
             with pytest.raises(OSError, match=message):
                 default_storage.open(NAME)
@@ -161,6 +166,7 @@ def test_credentials_that_cannot_list_versions_delete_only_in_an_unversioned_buc
 
 def test_a_move_replaces_a_partial_copy_and_refuses_its_own_source(minio: Minio, bucket: str, tmp_path: Path) -> None:
     default_storage.save(NAME, ContentFile(b"whole"))
+    # The target already has a partial copy, as after an interrupted move.
     operations.storage_at(str(tmp_path)).save(NAME, ContentFile(b"wh"))
     with pytest.raises(CommandError, match="same place"):
         call_command("uploads", "move", "--to", f"s3://{bucket}/b/")
@@ -180,14 +186,16 @@ def test_an_attachment_is_served_copied_and_erased(minio: Minio, bucket: str, mi
 def test_a_purge_erases_what_is_behind_a_delete_marker_unless_a_picture_needs_it(
     minio: Minio, bucket: str, mina: Visitor
 ) -> None:
-    needed = add_picture(mina)
-    kept = minio.keys(bucket) | {"b/exports/sales.json"}
-    for key in kept | {f"b/pictures/{mina.id}/{'a' * 24}-64x48.jpg", f"b/exports/{'a' * 32}.json"}:
+    picture = add_picture(mina)
+    # Hide four objects behind delete markers. The picture's file and the foreign object must keep their old versions. The picture
+    # and the export that have no database row must be erased.
+    surviving_keys = minio.keys(bucket) | {"b/exports/sales.json"}
+    for key in surviving_keys | {f"b/pictures/{mina.id}/{'a' * 24}-64x48.jpg", f"b/exports/{'a' * 32}.json"}:
         minio.client.put_object(Bucket=bucket, Key=key, Body=b"an old version")
         minio.client.delete_object(Bucket=bucket, Key=key)
     removing.erase_unused(now())
     export_files.erase(now())
-    assert minio.keys(bucket) == kept and list(Picture.objects.all()) == [needed]
+    assert minio.keys(bucket) == surviving_keys and list(Picture.objects.all()) == [picture]
 
 
 def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
@@ -199,6 +207,8 @@ def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
         patch.setattr(default_storage.connection.meta.client, "delete_object", lambda **_: {})
         with pytest.raises(OSError, match="after its deletion"):
             removing.remove(picture)
+    # The file is now a stray: it has no row. A young stray may be an upload in progress, so the purge neither deletes it nor
+    # reports success until STRAY_RETENTION has passed.
     with pytest.raises(NotErased, match=f"{picture.id}.* purge again"):
         removing.erase_unused(now())
     monkeypatch.setattr(removing, "now", lambda: now() + removing.STRAY_RETENTION)
@@ -215,10 +225,12 @@ def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
         ({}, "request_checksum_calculation = when_supported", "when_supported"),
         ({"AWS_ENDPOINT_URL": ""}, "endpoint_url = http://127.0.0.1:1", "when_required"),
     ],
+    ids=["default", "empty variable", "enabled by variable", "enabled by profile", "endpoint in profile"],
 )
 def test_non_aws_server_gets_no_checksums_unless_the_operator_wants_them(
     minio: Minio, variables: dict[str, str], profile: str, expected: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
+    """Many S3 servers reject or mishandle boto3's optional checksums. "when_required" turns those off."""
     (tmp_path / "config").write_text(f"[default]\n{profile}\n")
     for name, value in (variables | {"AWS_CONFIG_FILE": str(tmp_path / "config")}).items():
         monkeypatch.setenv(name, value)
@@ -238,6 +250,7 @@ def test_files_are_stored_listed_and_erased_on_rclone_over_https(minio: Minio, m
         assert (files / "bucket/b" / NAME).read_bytes() == content
         with storage.open(NAME) as file:
             assert file.read() == content
+        # `hidden` lists deleted files of which the bucket still keeps a version.
         assert list(operations.walk(storage)) == [NAME] and not operations.hidden(storage, "pictures")
         storage.delete(NAME)
         storage.connection.meta.client.close()

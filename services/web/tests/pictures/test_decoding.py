@@ -22,11 +22,11 @@ T = Image.Transpose
 
 def convert(data: bytes, kind: str) -> tuple[bytes, bytes]:
     """Run the decoder. Return the full picture, and the smaller version for pages, which is b"" if none is needed."""
-    whole, page = io.BytesIO(), io.BytesIO()
-    result = decoding.convert(io.BytesIO(data), kind, whole, page)
-    made = opened(whole.getvalue())
-    assert (result["size"], result["ending"]) == (made.size, decoding.ENDINGS[str(made.format)])
-    return whole.getvalue(), page.getvalue()
+    full_file, page_file = io.BytesIO(), io.BytesIO()
+    result = decoding.convert(io.BytesIO(data), kind, full_file, page_file)
+    output = opened(full_file.getvalue())
+    assert (result["size"], result["ending"]) == (output.size, decoding.ENDINGS[str(output.format)])
+    return full_file.getvalue(), page_file.getvalue()
 
 
 def result_of(image: Image.Image, kind: str, **options: Any) -> Image.Image:
@@ -41,33 +41,35 @@ def heic(image: Image.Image, **options: Any) -> bytes:
 
 
 def swapped_profile() -> bytes:
-    """A colour space whose red is the blue of sRGB."""
+    """Return an ICC profile that is sRGB with the red and blue primaries (tags rXYZ and bXYZ) swapped."""
     srgb = ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes()
     return srgb.replace(b"rXYZ", b"----").replace(b"bXYZ", b"rXYZ").replace(b"----", b"bXYZ")
 
 
 @pytest.mark.parametrize("kind", ["JPEG", "PNG", "WEBP"])
 @pytest.mark.parametrize(
-    ("orientation", "stored"),
+    ("orientation", "transposition"),
     list(
         # The EXIF orientations 2 to 8, each with the transposition that it undoes.
         enumerate([T.FLIP_LEFT_RIGHT, T.ROTATE_180, T.FLIP_TOP_BOTTOM, T.TRANSPOSE, T.ROTATE_90, T.TRANSVERSE, T.ROTATE_270], 2)
     ),
 )
-def test_picture_is_rotated_according_to_its_exif_orientation(kind: str, orientation: int, stored: Image.Transpose) -> None:
-    made = result_of(scene().transpose(stored), kind, exif=exif(orientation))
-    assert (made.format, made.size) == (kind, (64, 48)) and shows_scene(made) and not made.getexif()
+def test_picture_is_rotated_according_to_its_exif_orientation(
+    kind: str, orientation: int, transposition: Image.Transpose
+) -> None:
+    output = result_of(scene().transpose(transposition), kind, exif=exif(orientation))
+    assert (output.format, output.size) == (kind, (64, 48)) and shows_scene(output) and not output.getexif()
 
 
 def test_all_metadata_is_stripped() -> None:
     text = PngImagePlugin.PngInfo()
     text.add_text("Location", SECRET)
-    large, turned = scene((1400, 100)), scene().rotate(180)
+    large, second_frame = scene((1400, 100)), scene().rotate(180)
     for kind, data in (
         ("JPEG", photo((1400, 100)) + SECRET.encode()),
         ("PNG", encoded(large, "PNG", pnginfo=text, exif=exif())),
         ("WEBP", encoded(large, "WEBP", exif=exif(), xmp=SECRET.encode())),
-        ("WEBP", encoded(scene(), "WEBP", exif=exif(), xmp=SECRET.encode(), save_all=True, append_images=[turned])),
+        ("WEBP", encoded(scene(), "WEBP", exif=exif(), xmp=SECRET.encode(), save_all=True, append_images=[second_frame])),
         ("GIF", encoded(scene(), "GIF", comment=SECRET)),
         ("HEIF", heic(scene(), exif=exif(), xmp=SECRET.encode())),
     ):
@@ -89,13 +91,13 @@ def test_all_metadata_is_stripped() -> None:
     ],
 )
 def test_modes_and_variants_keep_their_colours(kind: str, mode: str, options: dict[str, Any]) -> None:
-    made = result_of(scene().convert(mode), kind, **options)
-    assert made.mode == "RGB" and shows_scene(made)
+    output = result_of(scene().convert(mode), kind, **options)
+    assert output.mode == "RGB" and shows_scene(output)
 
 
 def test_of_a_jpeg_with_several_pictures_the_first_is_kept() -> None:
-    made = opened(convert(encoded(scene(), "MPO", save_all=True, append_images=[Image.new("RGB", (8, 8))]), "JPEG")[0])
-    assert made.format == "JPEG" and shows_scene(made)
+    output = opened(convert(encoded(scene(), "MPO", save_all=True, append_images=[Image.new("RGB", (8, 8))]), "JPEG")[0])
+    assert output.format == "JPEG" and shows_scene(output)
 
 
 def test_a_colour_profile_is_applied() -> None:
@@ -108,6 +110,7 @@ def test_a_colour_profile_is_applied() -> None:
         assert is_near(opened(convert(data, kind)[0]).getpixel((4, 4)), BLUE), kind
 
 
+# Pillow's modes: "I;16" is 16-bit grey, "1" black and white, "L" grey, "LA" grey with alpha, and "P" a palette.
 def test_sixteen_bit_and_transparent_pictures_keep_their_values() -> None:
     assert result_of(Image.new("I;16", (4, 4), 0x8000), "PNG").getpixel((0, 0)) == (128, 128, 128)
     assert result_of(Image.new("1", (4, 4), 1), "PNG").getpixel((0, 0)) == (255, 255, 255)
@@ -121,63 +124,75 @@ def test_heic_is_rotated_once_and_scaled_down_without_seams(monkeypatch: pytest.
     monkeypatch.setattr(decoding, "STRIP_ROWS", 16)
     # Lower the limit on pixels, so that the picture is halved. It is scaled in strips of 16 rows.
     monkeypatch.setattr(picture_sizes.fit, "__defaults__", (101 * 75, picture_sizes.KEPT_SIDE))
-    made = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
-    assert (made.format, made.size) == ("JPEG", (101, 75)) and shows_scene(made)
-    assert all(is_near(made.getpixel((90, y)), BLUE) for y in range(75))
+    output = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
+    assert (output.format, output.size) == ("JPEG", (101, 75)) and shows_scene(output)
+    assert all(is_near(output.getpixel((90, y)), BLUE) for y in range(75))
 
 
 def test_heic_with_ten_bits_or_transparency_is_converted() -> None:
     grey = opened(convert(heic(Image.new("I;16", (64, 64), 0x8000)), "HEIF")[0])
     assert is_near(grey.getpixel((9, 9)), (128, 128, 128))
-    clear = opened(convert(heic(Image.new("RGBA", (64, 64), (*RED, 128))), "HEIF")[0])
-    assert clear.format == "WEBP" and is_near(clear.getpixel((9, 9)), (*RED, 128))
+    translucent = opened(convert(heic(Image.new("RGBA", (64, 64), (*RED, 128))), "HEIF")[0])
+    assert translucent.format == "WEBP" and is_near(translucent.getpixel((9, 9)), (*RED, 128))
 
 
 def test_a_wide_picture_gets_a_version_for_pages() -> None:
-    whole, page = convert(photo((2688, 400)), "JPEG")
-    assert (opened(whole).size, opened(page).size) == ((2688, 400), (1344, 200)) and shows_scene(opened(page))
+    full_version, page_version = convert(photo((2688, 400)), "JPEG")
+    assert (opened(full_version).size, opened(page_version).size) == ((2688, 400), (1344, 200)) and shows_scene(
+        opened(page_version)
+    )
     assert convert(photo((1344, 200)), "JPEG")[1] == b""
 
 
 def test_scaled_sizes_keep_the_aspect_ratio_within_the_limits() -> None:
+    # `fit` limits the pixels and the sides (16,383) of the stored picture, and `for_page` limits the width (1344) shown in pages.
     assert picture_sizes.fit((16320, 12240)) == (4096, 3072)
     assert picture_sizes.fit((1080, 10_000)) == picture_sizes.for_page((1080, 10_000)) == (1080, 10_000)
     assert (picture_sizes.fit((1, 60_000)), picture_sizes.for_page((16_383, 1))) == ((1, 16_383), (1344, 1))
 
 
 def test_a_photo_in_a_png_is_stored_as_webp() -> None:
+    """Random noise stands in for a photo: PNG cannot compress either well."""
     assert result_of(Image.frombytes("RGB", (400, 400), random.Random(1).randbytes(480_000)), "PNG").format == "WEBP"
 
 
 @pytest.mark.parametrize("kind", ["GIF", "PNG", "WEBP"])
 def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
     first, second = (Image.new("RGB", (16, 16), colour) for colour in (RED, BLUE))
-    made = result_of(first, kind, save_all=True, append_images=[second], duration=[50, 300], loop=0)
-    seen = [(frame.convert("RGB").getpixel((8, 8)), frame.info["duration"]) for frame in ImageSequence.Iterator(made)]
-    assert [time for _, time in seen] == [50, 300] and is_near(seen[0][0], RED) and is_near(seen[1][0], BLUE)
-    assert made.info["loop"] == 0
+    output = result_of(first, kind, save_all=True, append_images=[second], duration=[50, 300], loop=0)
+    colours_and_durations = [
+        (frame.convert("RGB").getpixel((8, 8)), frame.info["duration"]) for frame in ImageSequence.Iterator(output)
+    ]
+    assert (
+        [time for _, time in colours_and_durations] == [50, 300]
+        and is_near(colours_and_durations[0][0], RED)
+        and is_near(colours_and_durations[1][0], BLUE)
+    )
+    assert output.info["loop"] == 0
 
 
 @pytest.mark.full
 def test_animation_with_too_many_frames_or_pixels_is_rejected() -> None:
     frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
-    many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
-    few = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
+    too_many_frames = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
+    nine_frames = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
     # Bytes 6 to 9 of a GIF are its width and height.
-    for data in (many, few[:6] + struct.pack("<HH", 8000, 8000) + few[10:]):
+    too_many_pixels = nine_frames[:6] + struct.pack("<HH", 8000, 8000) + nine_frames[10:]
+    for data in (too_many_frames, too_many_pixels):
         with pytest.raises(decoding.Refused, match="too_long"):
             convert(data, "GIF")
 
 
-@pytest.mark.parametrize(("kind", "stored"), [("AVIF", "JPEG"), ("BMP", "PNG")])
-def test_avif_and_bmp_are_recognized(kind: str, stored: str) -> None:
+@pytest.mark.parametrize(("kind", "output_format"), [("AVIF", "JPEG"), ("BMP", "PNG")])
+def test_avif_and_bmp_are_recognized(kind: str, output_format: str) -> None:
     data = encoded(scene().transpose(T.ROTATE_90), kind, exif=exif(6)) if kind == "AVIF" else encoded(scene(), kind)
-    made = opened(convert(data, converting.kind_of(io.BytesIO(data)))[0])
-    assert made.format == stored and shows_scene(made) and not made.getexif()
+    output = opened(convert(data, converting.kind_of(io.BytesIO(data)))[0])
+    assert output.format == output_format and shows_scene(output) and not output.getexif()
 
 
 @pytest.mark.parametrize("kind", ["JPEG", "PNG"])
 def test_tall_screenshot_keeps_its_width(kind: str) -> None:
+    """`kept` gives the stored size. A tall picture may be up to 65,500 pixels high, so that its text stays readable."""
     assert [picture_sizes.kept(size) for size in ((860, 40_000), (1080, 131_000))] == [(860, 40_000), (540, 65_500)]
     noise = Image.frombytes("RGB", (8, 20_000), random.Random(1).randbytes(480_000))
     assert result_of(noise, kind).size == noise.size

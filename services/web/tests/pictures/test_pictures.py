@@ -87,12 +87,15 @@ def stored(uploads: Path) -> set[str]:
 
 def test_a_text_shows_a_picture_with_its_size_and_description() -> None:
     address = Address("a" * 24, (2688, 400), "jpg")
+    # The description is full of characters that are special in Markdown and HTML. A wide picture links to its full version.
     text = "봐!" + address.markdown('[산] `"<b>"\\\n*위*')
     html = render(text)
     assert f'<a href="{address.path}"' in html and f'<img src="{address.page_path}"' in html
     assert 'alt="[산] `&quot;&lt;b&gt;&quot;\\ *위*" width="1344" height="200" loading="lazy">' in html
+    # An excerpt replaces a picture with its description, also if the text ends in the middle of the picture's URL.
     with translation.override("ko"):
         assert excerpt(text) == '봐![사진: [산] `"<b>"\\ *위*]' and excerpt(f"![산]({address.path[:20]}") == "[산]"
+    # No image is rendered for another host, for a path that is no picture's, or inside code.
     assert "<img" not in render(f"![a](//other.example{address.path}) ![a](/logout) `{address.markdown('a')}`")
 
 
@@ -100,10 +103,10 @@ def test_a_text_shows_a_picture_with_its_size_and_description() -> None:
 def test_a_form_without_javascript_posts_pictures(mina: Visitor, guest: Visitor) -> None:
     assert 'enctype="multipart/form-data"' in mina.get("/b/free/new").html
     pictures = [file(photo((2688, 400))), file(encoded(scene(), "PNG"))]
-    sent = mina.post("/b/free/new", board="free", title="산", content="다녀왔어요", pictures=pictures, picture_alt="남산")
-    shown = re.findall(r'<img src="(.*?)" alt="남산" width="(\d+)" height="(\d+)"', guest.get(sent.location).html)
-    assert [size for _, *size in shown] == [["1344", "200"], ["64", "48"]]
-    for path, width, height in shown:
+    submission = mina.post("/b/free/new", board="free", title="산", content="다녀왔어요", pictures=pictures, picture_alt="남산")
+    images = re.findall(r'<img src="(.*?)" alt="남산" width="(\d+)" height="(\d+)"', guest.get(submission.location).html)
+    assert [size for _, *size in images] == [["1344", "200"], ["64", "48"]]
+    for path, width, height in images:
         image = opened(fetch(guest.client, path)[1])
         assert image.size == (int(width), int(height)) and shows_scene(image)
 
@@ -114,9 +117,10 @@ def test_comment_with_only_a_picture_is_accepted_and_stored_once_when_sent_twice
     article = services.article()["id"]
     html = mina.get(f"/a/{article}").html
     assert not re.search("<textarea[^>]* required", html)
-    hidden = dict(re.findall(r'name="(csrfmiddlewaretoken|key)" value="(.*?)"', html))
+    # `key` is the form's idempotency key.
+    hidden_fields = dict(re.findall(r'name="(csrfmiddlewaretoken|key)" value="(.*?)"', html))
     for _ in range(2):
-        assert mina.client.post(f"/a/{article}/comments", hidden | {"content": "", "pictures": file()}).status_code == 303
+        assert mina.client.post(f"/a/{article}/comments", hidden_fields | {"content": "", "pictures": file()}).status_code == 303
     (comment,), (path,) = services.now.comments[article], stored(uploads)
     assert comment["content"] == f"![Picture]({path})"
 
@@ -155,8 +159,8 @@ def test_oversized_text_gives_413_with_the_limit(mina: Visitor) -> None:
 
 def with_size(data: bytes, width: int, height: int) -> bytes:
     """Overwrite the dimensions in a JPEG's frame header (marker FFC0)."""
-    at = data.index(b"\xff\xc0") + 5
-    return data[:at] + struct.pack(">HH", height, width) + data[at + 4 :]
+    size_offset = data.index(b"\xff\xc0") + 5
+    return data[:size_offset] + struct.pack(">HH", height, width) + data[size_offset + 4 :]
 
 
 @pytest.mark.full
@@ -220,6 +224,7 @@ def test_rest_api_uploads_lists_and_deletes_only_the_owners_pictures(mina: Visit
     page = client.get("/v1/pictures?page_size=1").json()
     rest = client.get(f"/v1/pictures?cursor={page['next_cursor']}").json()
     assert [picture["id"] for picture in page["items"] + rest["items"]] == sorted([first["id"], second["id"]])
+    # Each of the two small pictures counts with the minimum of 20,000 bytes.
     assert (page["used_bytes"], page["quota_bytes"]) == (40_000, 500_000_000)
     assert [fetch(caller, first["url"])[0] for caller in (client, other)] == [200, 404]
     assert [caller.delete(f"/v1/pictures/{first['id']}").status_code for caller in (other, client, client)] == [404, 204, 404]
@@ -230,20 +235,21 @@ def test_picture_is_visible_to_the_readers_of_its_post(
     mina: Visitor, guest: Visitor, join: Join, services: BoardServices
 ) -> None:
     picture, jun, staff = upload(mina).json(), join("jun"), join("boss", is_staff=True)
-    # The arguments of `statuses`. Only the owner's own texts publish a picture, so jun's links to it below do not.
-    everybody = picture["url"], guest, jun, mina, staff
+    url_and_visitors = picture["url"], guest, jun, mina, staff
+    # Only the owner's own texts publish a picture, so jun's post and comment that link to it do not.
     services.comment(
         services.article(writer_id=jun.id, content=picture["markdown"])["id"], writer_id=jun.id, content=picture["url"]
     )
-    assert statuses(*everybody) == [404, 404, 200, 404]
+    assert statuses(*url_and_visitors) == [404, 404, 200, 404]
     article = services.article(writer_id=mina.id, content=picture["markdown"])
-    assert statuses(*everybody) == [200, 200, 200, 200]
+    assert statuses(*url_and_visitors) == [200, 200, 200, 200]
     article["hidden_reason"] = "spam"
-    assert statuses(*everybody) == [404, 404, 200, 200]
+    assert statuses(*url_and_visitors) == [404, 404, 200, 200]
     article["hidden_reason"] = ""
-    assert statuses(*everybody) == [200, 200, 200, 200]
+    assert statuses(*url_and_visitors) == [200, 200, 200, 200]
+    # A picture that was published and is now in no text is served to nobody, not even to its owner.
     article["content"] = "edited"
-    assert statuses(*everybody) == [404, 404, 404, 404]
+    assert statuses(*url_and_visitors) == [404, 404, 404, 404]
 
 
 def test_moderation_page_shows_the_pictures_of_a_long_post(join: Join, services: BoardServices) -> None:
@@ -258,11 +264,11 @@ def test_picture_in_a_comment_is_visible_only_while_the_comment_and_its_post_are
 ) -> None:
     picture, article = upload(mina).json(), services.article()
     comment = services.comment(article["id"], writer_id=mina.id, content=picture["markdown"])
-    for hidden in (comment, article):
+    for text in (comment, article):
         assert statuses(picture["url"], guest) == [200]
-        hidden["hidden_reason"] = "spam"
+        text["hidden_reason"] = "spam"
         assert statuses(picture["url"], guest) == [404]
-        hidden["hidden_reason"] = ""
+        text["hidden_reason"] = ""
     services.now.deleted.add(article["id"])
     assert statuses(picture["url"], guest, mina) == [404, 404]
 
@@ -273,21 +279,22 @@ def test_pictures_are_cached_privately_and_revalidation_needs_one_service_call(
 ) -> None:
     path = upload(mina).json()["url"]
     services.article(writer_id=mina.id, content=path)
-    first = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
-    assert len(first.getvalue()) == int(first["Content-Length"]) and "Content-Encoding" not in first
-    assert (first["Content-Type"], first["X-Content-Type-Options"]) == ("image/jpeg", "nosniff")
-    assert first["Cache-Control"] == "private, max-age=3600" and "Cookie" in first["Vary"]
+    response = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
+    assert len(response.getvalue()) == int(response["Content-Length"]) and "Content-Encoding" not in response
+    assert (response["Content-Type"], response["X-Content-Type-Options"]) == ("image/jpeg", "nosniff")
+    assert response["Cache-Control"] == "private, max-age=3600" and "Cookie" in response["Vary"]
+    # `asked` records the requests that the services receive.
     services.asked.clear()
-    assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]}) == (304, b"") and len(services.asked) == 1
-    for wrong in (
+    assert fetch(guest.client, path, **{"If-None-Match": response["ETag"]}) == (304, b"") and len(services.asked) == 1
+    for wrong_path in (
         path.replace("64x48", "640x48"),
         path.replace(".jpg", ".png"),
         path.replace(".jpg", ".page.jpg"),
         "/pictures/..",
     ):
-        assert statuses(wrong, guest) == [404]
+        assert statuses(wrong_path, guest) == [404]
     services.down.add("article")
-    assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]})[0] == 503
+    assert fetch(guest.client, path, **{"If-None-Match": response["ETag"]})[0] == 503
 
 
 @pytest.mark.full
@@ -307,21 +314,27 @@ def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
 ) -> None:
     draft, hidden, deleted = (upload(mina).json()["url"] for _ in range(3))
     services.article(writer_id=mina.id, content=hidden, hidden_reason="spam")
+    # Another member's links do not count as a use of mina's pictures.
     services.article(content=f"{draft} {deleted}")
     comment = services.comment("1", writer_id=mina.id, content=deleted)
     removing.sweep()
+    # The sweep spares an unused picture for two days. A purge erases the deleted comment's picture at once, but spares the draft.
     comment["deleted"] = True
     removing.sweep()
     assert stored(uploads) == {draft, hidden, deleted}
     removing.erase_unused(now())
     assert stored(uploads) == {draft, hidden}
 
-    # A stray file of a known user is deleted, but the directory of an unknown user is left alone.
+    # Two days later the sweep deletes the draft, and a known user's file without a row. An unknown user's directory stays.
     shutil.copy(next(uploads.rglob("*.jpg")), uploads / "pictures" / mina.id / "without-a-row.jpg")
-    shutil.copytree(uploads / "pictures" / mina.id, unknown := uploads / "pictures" / "77")
+    shutil.copytree(uploads / "pictures" / mina.id, unknown_users_directory := uploads / "pictures" / "77")
     monkeypatch.setattr(removing, "now", lambda: now() + removing.UNUSED_RETENTION)
     removing.sweep()
-    assert stored(uploads / "pictures" / mina.id) == {hidden} and Picture.objects.count() == 1 and len(stored(unknown)) == 3
+    assert (
+        stored(uploads / "pictures" / mina.id) == {hidden}
+        and Picture.objects.count() == 1
+        and len(stored(unknown_users_directory)) == 3
+    )
 
 
 @pytest.mark.full
@@ -334,6 +347,7 @@ def test_nothing_is_deleted_while_a_service_is_down_or_has_lost_its_database(
     with pytest.raises(NotErased):
         removing.erase_unused(now())
     services.down.clear()
+    # The services report that they have lost their databases. Every picture would then look unused.
     monkeypatch.setattr("board_web.clients.board.outbox", lambda url: {"log": "lost database"})
     with pytest.raises(NotErased, match="lost database"):
         removing.erase_unused(now())
@@ -361,8 +375,10 @@ def test_concurrent_uploads_cannot_exceed_the_quota(
     mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The second upload passes the first check of the quota before the first upload is stored."""
-    settings.PICTURE_QUOTA_MB, path = 1, upload(mina).json()["url"]
+    path = upload(mina).json()["url"]
+    settings.PICTURE_QUOTA_MB = 1
     Picture.objects.update(stored_bytes=990_000)
+    # Skip the early check of the quota, so that only the check at the insertion of the row is left.
     monkeypatch.setattr("board_web.pictures.adding._make_room", lambda owner, needed: None)
     assert upload(mina).json()["code"] == "over_quota" and stored(uploads) == {path}
 

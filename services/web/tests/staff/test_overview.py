@@ -40,13 +40,16 @@ def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monk
     staff.post("/mod/site", content="Be kind")
     assert staff.post("/mod/site", site_name="").status == 422 and "0 of 5 done" in staff.get(PAGE).text
     for _ in range(2):
+        # Saving who may read and join completes "Decide", even if nothing changes.
         staff.post("/mod/reading", reading="everybody", mode="open")
-    # The step is stored once, with a space before it.
+    # `saved_steps` is a space-separated list, in which "Decide" is called "access". Two saves add it only once.
     assert completed_steps(staff) == ["Decide"] and current.site.saved_steps == " access"
     staff.post("/mod/site", site_name="Hikers")
     assert "Keep these boards" in staff.get("/mod/settings").text and staff.post(PAGE, action="keep_boards").location == PAGE
     assert completed_steps(staff) == ["Choose", "Decide", "Make"] and "Keep these boards" not in staff.get("/mod/settings").text
+    # Create an invitation. `data-copied` marks the button that copies its link.
     assert "data-copied" in staff.post("/mod/sign-up/invitations", PAGE, uses=20, days=7).html
+    # The mail step is complete only when a test message has been sent.
     monkeypatch.setattr(smtp, "is_configured", lambda: True)
     assert completed_steps(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
     monkeypatch.setattr(smtp, "is_tested", lambda: True)
@@ -65,12 +68,12 @@ def test_the_checklist_is_hidden_for_all_staff_and_can_come_back(staff: Visitor,
 
 def test_a_board_that_had_accounts_starts_without_the_checklist(join: Join) -> None:
     # The data migration that marks a site as upgraded if it already has accounts.
-    mark = import_module("board_web.site.migrations.0002_look_and_mode").mark_upgraded
-    mark(apps, SimpleNamespace(connection=connection))
+    mark_upgraded = import_module("board_web.site.migrations.0002_look_and_mode").mark_upgraded
+    mark_upgraded(apps, SimpleNamespace(connection=connection))
     assert not current.load().hides_checklist
     staff = join("olga", is_staff=True, language="en")
     current.change(name="Hikers")
-    mark(apps, SimpleNamespace(connection=connection))
+    mark_upgraded(apps, SimpleNamespace(connection=connection))
     assert "Set up your board" not in staff.get(PAGE).text and (current.site.name, current.site.is_upgraded) == ("Hikers", True)
 
 
@@ -82,10 +85,11 @@ def test_reports_are_decided_on_their_cards(staff: Visitor, join: Join, services
     html = staff.get(PAGE).html
     # A card's reason is prefilled from a report's category, never from a reporter's private note.
     assert re.findall(r'name="reason"[^>]*>([^<]*)<', html) == ["Spam or advertising", ""]
-    # The URLs that hide the first card's post, and dismiss the second card's report.
-    hide, dismiss = re.findall(r'case" method="post" action="([^"]+)"', html)[0], re.findall(r'formaction="([^"]+)"', html)[1]
-    assert staff.post(hide, PAGE, action="hide", reason="Spam or advertising").location == PAGE
-    assert staff.post(dismiss, PAGE, reason="").location == PAGE
+    # Each card is a form whose action hides the post, and whose "dismiss" button has a `formaction`.
+    hide_spam_url = re.findall(r'case" method="post" action="([^"]+)"', html)[0]
+    dismiss_unclear_url = re.findall(r'formaction="([^"]+)"', html)[1]
+    assert staff.post(hide_spam_url, PAGE, action="hide", reason="Spam or advertising").location == PAGE
+    assert staff.post(dismiss_unclear_url, PAGE, reason="").location == PAGE
     assert spam["hidden_reason"] == "Spam or advertising" and not unclear["hidden_reason"] and reports.count_cases() == 0
 
 

@@ -34,7 +34,7 @@ def png(width: int, height: int) -> SimpleUploadedFile:
     return SimpleUploadedFile("logo.png", file.getvalue())
 
 
-def chosen(html: str) -> list[str]:
+def checked_radios(html: str) -> list[str]:
     """Return the checked radio buttons, in page order: who reads, the sign-up mode, and the site's mode."""
     return re.findall(r'type="radio" name="(?:reading|mode)" value="(\w+)" checked', html)
 
@@ -56,21 +56,25 @@ def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Vi
     assert staff.post("/mod/site", PAGE, site_name="Hikers", logo=png(800, 200)).status == 303
     (path,) = re.findall(r'<img class="logo" src="([^"]+)"', guest.get("/login").html)
     logo = Image.open(io.BytesIO(guest.client.get(path).content))
+    # The logo is scaled down, not cropped: a pixel at its left end is still blue (channel 2).
     assert (logo.format, logo.size) == ("WEBP", (576, 144)) and logo.getpixel((4, 96))[2] > 200
 
-    drawing = SimpleUploadedFile("logo.png", b"<svg onload='alert(1)'/>")
-    refused = staff.post("/mod/site", PAGE, site_name="Walkers", logo=drawing)
+    disguised_svg = SimpleUploadedFile("logo.png", b"<svg onload='alert(1)'/>")
+    refused = staff.post("/mod/site", PAGE, site_name="Walkers", logo=disguised_svg)
     assert refused.status == 422 and 'id="id_logo_error"' in refused.html and 'value="Walkers"' in refused.html
+    # Saving another field keeps the name and the logo.
     assert staff.post("/mod/site", PAGE, tagline="Slowly").status == 303
     assert current.site.name == "Hikers" and guest.client.get(path).status_code == 200
+    # A logo whose scaled height would round to 0 is accepted too.
     assert staff.post("/mod/site", PAGE, logo=png(1000, 1)).status == 303
     assert staff.post("/mod/site", PAGE, site_name="Hikers", remove_logo="on").status == 303
     assert guest.client.get(path).status_code == 404 and not current.load().logo
 
 
 def test_reading_and_sign_up_settings_are_saved_by_one_form(staff: Visitor, policy: dict[str, Any]) -> None:
+    # The form sends an empty hidden `approval` before the checkbox, so that "unchecked" differs from "not in this form".
     assert staff.post("/mod/reading", PAGE, reading="members", mode="invitation", approval=["", "on"]).status == 303
-    assert chosen(staff.get(PAGE).html)[:2] == ["members", "invitation"] and admission.needs_approval()
+    assert checked_radios(staff.get(PAGE).html)[:2] == ["members", "invitation"] and admission.needs_approval()
     assert staff.post("/mod/reading", reading="everybody").status == 303
     assert (policy["site"], admission.mode(), admission.needs_approval()) == ("everybody", "invitation", True)
     assert staff.post("/mod/reading", PAGE, reading="members", mode="ajar").status == 422 and policy["site"] == "everybody"
@@ -78,6 +82,7 @@ def test_reading_and_sign_up_settings_are_saved_by_one_form(staff: Visitor, poli
 
 
 def test_environment_variables_are_shown_and_override_the_form(staff: Visitor, policy: dict[str, Any], settings: Any) -> None:
+    # Imitate BOARD_READING=members, BOARD_SIGN_UP=invitation and BOARD_MODE=club.
     policy |= {"site": "members", "site_is_fixed": True}
     settings.SIGN_UP, settings.MODE = "invitation", "club"
     admission.take_variable()
@@ -88,14 +93,15 @@ def test_environment_variables_are_shown_and_override_the_form(staff: Visitor, p
         for variable in ("BOARD_READING=members", "BOARD_SIGN_UP=invitation", "BOARD_MODE=club")
     )
     refused = staff.post("/mod/reading", PAGE, reading="everybody", mode="open")
-    assert refused.status == 422 and chosen(refused.html) == ["members", "invitation"]
+    assert refused.status == 422 and checked_radios(refused.html) == ["members", "invitation"]
     refused = staff.post(PAGE, mode="learner")
-    assert refused.status == 422 and chosen(refused.html)[2] == "club" and current.load().mode != "learner"
+    assert refused.status == 422 and checked_radios(refused.html)[2] == "club" and current.load().mode != "learner"
+    # No variable sets `approval`, so staff can still change it.
     assert staff.post("/mod/reading", PAGE, approval="on").status == 303
     assert (policy["site"], admission.mode(), admission.needs_approval()) == ("members", "invitation", True)
 
 
-def test_on_an_upgraded_board_the_latest_choice_of_sign_up_holds(staff: Visitor, settings: Any) -> None:
+def test_on_an_upgraded_site_the_form_can_override_the_sign_up_variable(staff: Visitor, settings: Any) -> None:
     current.change(is_upgraded=True)  # The site dates from an earlier release.
     settings.SIGN_UP = "closed"
     admission.take_variable()
@@ -128,10 +134,12 @@ def test_a_clubs_staff_pages_have_no_technical_words(
     join: Callable[..., Visitor], services: BoardServices, language: str
 ) -> None:
     current.change(mode="club")
+    # Remove the sample board about Kafka, whose name would be in the menu.
     services.boards[:] = [stored for stored in services.boards if stored["slug"] != "kafka"]
     board.boards.reload()
     staff, post = join("olga", is_staff=True, language=language), services.article(writer_id=7)["id"]
     join("mina").post(f"/report/article/{post}", reason="spam")
+    # "log" has no slash because its page is /modlog. The Korean words are the same four Kafka terms.
     for path in ("", "/overview", "/settings", "/closed", "/u", "/u/mina", "/sign-up", "/boards", "log", f"/article/{post}"):
         page = staff.get(f"/mod{path}")
         assert page.status == 200 and not re.findall("(?i)kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", page.html)

@@ -40,9 +40,14 @@ GROUPS = ("popular", "read-view", "search", "notification")  # The Kafka consume
 
 
 def stub_cluster(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
-    """Stub the cluster snapshot with three brokers and all groups, optionally with a dead broker or a group without members."""
-    brokers = {number: Broker(number, "host", 1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
-    groups = {name: Group(name, "Stable", 1, (Member("a", "b", "c"),)) for name in GROUPS} | {idle: Group(idle, "Empty", 1)}
+    """Stub the snapshot of the Kafka cluster that the page reads, with three brokers and all groups.
+
+    `dead` is the id of a broker that does not answer, `idle` a group without members, and `age_ms` the age of the snapshot.
+    """
+    brokers = {number: Broker(number, host="host", port=1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
+    member = Member(member_id="a", client_id="b", host="c")
+    groups = {name: Group(name, "Stable", coordinator=1, members=(member,)) for name in GROUPS}
+    groups[idle] = Group(idle, "Empty", coordinator=1)
     snapshot = Snapshot(age_ms, Cluster(brokers=brokers, groups=groups, groups_complete=True))
     monkeypatch.setattr(health_parts.snapshots, "shown", lambda request: snapshot)
 
@@ -57,9 +62,14 @@ def page_text(
     monkeypatch: pytest.MonkeyPatch,
 ) -> Callable[[], str]:
     """Return a function that reads the page's text. The board is healthy unless the test changes that."""
-    settings.DATA_DIRECTORY, settings.VALKEY_URL, settings.NOTIFICATION_URL = str(tmp_path), server.url, f"{services.url}/bell"
-    answer = services.answer
-    monkeypatch.setattr(services, "answer", lambda asked: {"status": "ok"} if asked.path == "/readyz" else answer(asked))
+    settings.DATA_DIRECTORY = str(tmp_path)
+    settings.VALKEY_URL = server.url
+    settings.NOTIFICATION_URL = f"{services.url}/bell"
+    usual_answer = services.answer
+    monkeypatch.setattr(
+        services, "answer", lambda request: {"status": "ok"} if request.path == "/readyz" else usual_answer(request)
+    )
+    # `os.stat` makes the stub raise for a missing directory, as the real function does.
     monkeypatch.setattr(shutil, "disk_usage", lambda path: os.stat(path) and SimpleNamespace(free=30 * GIB, total=40 * GIB))
     monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
     stub_cluster(monkeypatch)
@@ -108,6 +118,7 @@ def test_each_state_of_the_purge_is_described(page_text: Callable[[], str], tmp_
     ):
         record.note(history)
         notes.note_purge(tmp_path)
+        # The page does not show the technical cause of a failure.
         assert expected in page_text() and "broker" not in page_text()
     record.note(History())
     record.note_start(0)
@@ -124,6 +135,7 @@ def test_in_kubernetes_backup_and_purge_states_are_read_from_valkey(
     monkeypatch.setenv("BOARD_IN_KUBERNETES", "club")
     monkeypatch.setenv("VALKEY_URL", settings.VALKEY_URL)
     text = page_text()
+    # Backup, purge and disk are unknown at first. In Kubernetes the notes go to Valkey, and then only the disk stays unknown.
     assert text.count("Unknown") == 3 and "not everything could be checked" in text and "deploy/club-commands" in text
     Record(tmp_path).note(History(erased_until=time.time()))
     notes.note_purge(tmp_path)
@@ -152,18 +164,19 @@ def test_parts_that_are_down_are_named(
     services.down, services.unsent = {"comment"}, 1  # One event has long been waiting in an outbox.
     stub_cluster(monkeypatch, dead=2, idle="search")
     text = page_text()
+    # Search is down because its group has no members. "Delivery of changes" is the page's name for the brokers.
     assert "Not responding: Comments, Search, Delivery of changes." in text and "waited for over a minute" in text
 
 
 def test_state_of_brokers_and_consumers_is_unknown_without_a_fresh_snapshot(
     page_text: Callable[[], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def none(request: object) -> None:
+    def no_snapshot(request: object) -> None:
         raise Unavailable("nobody has looked")
 
     stub_cluster(monkeypatch, idle="search", age_ms=60_000)
     assert "it is not known whether" in page_text()
-    monkeypatch.setattr(health_parts.snapshots, "shown", none)
+    monkeypatch.setattr(health_parts.snapshots, "shown", no_snapshot)
     assert "it is not known whether" in page_text()
 
 

@@ -43,6 +43,7 @@ OPEN = {
 
 
 def routes(resolver: Any = None, prefix: str = "") -> Iterator[tuple[str, Rule | None]]:
+    """Yield every URL pattern of the service with its rule, descending into included URL configurations."""
     for pattern in (resolver or get_resolver()).url_patterns:
         route = prefix + str(pattern.pattern)
         yield from routes(pattern, route) if isinstance(pattern, URLResolver) else [(route, rule_of(pattern.callback))]
@@ -59,15 +60,15 @@ def post_id(services: BoardServices, reading: Reading, monkeypatch: pytest.Monke
 
     While that board is private, the services withhold the post from requests without a token.
     """
-    answer, article_id = services.answer, services.article(title="the minutes")["id"]
+    usual_answer, article_id = services.answer, services.article(title="the minutes")["id"]
 
-    def withhold(asked: Question) -> Any:
-        found = answer(asked)
-        if reading.boards[1] == "everybody" or asked.caller is not None or "the minutes" not in str(found):
-            return found
-        if "items" not in found:
+    def withhold(request: Question) -> Any:
+        body = usual_answer(request)
+        if reading.boards[1] == "everybody" or request.caller is not None or "the minutes" not in str(body):
+            return body
+        if "items" not in body:
             raise Refusal(404, "not_found")
-        return found | {"items": []}
+        return body | {"items": []}
 
     monkeypatch.setattr(services, "answer", withhold)
     reading.set(boards={board["id"]: "everybody" for board in services.boards}, posts={article_id: 1})
@@ -91,6 +92,7 @@ def test_every_route_enforces_its_rule(join: Join, guest: Visitor, reading: Read
     reading.set(site="members")
     for path in paths(Rule.SITE, Rule.POSTS, Rule.OWN, Rule.STAFF):
         for page in (guest.get(path), suspended.get(path)):
+            # The API answers 401, a POST-only view 405, and a page redirects to the log-in form.
             assert page.status in (401, 405) or page.response.get("Location", "").startswith("/login?next="), path
     for path in paths(Rule.STAFF):
         assert member.get(path).status in (401, 403, 405), path
@@ -104,6 +106,7 @@ def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: 
     path, log_in = f"/a/{post_id}", f"/login?next=%2Fa%2F{post_id}"
     reading.set(boards={1: "members"})
     page = guest.get(path)
+    # A private post looks exactly like a missing one (/a/5), and both offer to log in.
     assert page.status == 404 and log_in in page.html.partition("<main")[2] and page.text == guest.get("/a/5").text
     reading.set(site="members")
     assert guest.get(path).location == log_in and "회원만" in guest.get(log_in).text  # "members only"
@@ -122,21 +125,23 @@ def test_form_with_login_fields_is_authorized_as_that_member(join: Join, guest: 
 def test_caches_keep_audiences_and_revisions_apart(
     join: Join, guest: Visitor, reading: Reading, post_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # Enable the caches of guests' pages and of popular posts, and keep their entries from expiring.
+    # Enable the caches of guests' pages and of popular posts, and keep their entries from expiring. The first needs `mark`,
+    # the count of live updates, to be a number. The second needs HOT_VIEWS views of a post, and no recent change (`is_quiet`).
     monkeypatch.setattr(updates, "mark", -1)
     monkeypatch.setattr(guest_pages, "TTL_SECONDS", 600)
     for name, value in {"TTL_SECONDS": 600, "HOT_VIEWS": 1, "_pages": {}}.items():
         monkeypatch.setattr(hot_posts, name, value)
     monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda key: True)
-    member, shown = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{post_id}")
-    assert all("the minutes" in guest.get(path).text for path in shown * 2)
+    member, cached_paths = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{post_id}")
+    assert all("the minutes" in guest.get(path).text for path in cached_paths * 2)  # Fills the caches, then hits them.
     reading.set(boards={1: "members"})
     token = keys.token_for(User.objects.get(), timedelta(hours=1))
     assert b"the minutes" in guest.client.get("/feed.atom", headers={"Authorization": f"Bearer {token}"}).content
-    for path in shown:
+    for path in cached_paths:
         page = member.get(path)
         assert "the minutes" in page.text and page.response["Cache-Control"] == "private, no-cache"
         assert not re.search("the minutes|자유", guest.get(path).html), path  # 자유 is the name of board 1.
+    # The console shows raw Kafka records, which would reveal the private posts.
     assert member.get("/console/topics").status == 403
 
 
@@ -159,23 +164,25 @@ def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: Board
 def test_staff_restrict_the_site_to_members(
     join: Join, guest: Visitor, services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def policy(asked: Question) -> Any:
-        if asked.path != "/v1/reading":
-            return answer(asked)
-        reading.site = asked.body.get("site", reading.site)
+    def policy(request: Question) -> Any:
+        if request.path != "/v1/reading":
+            return usual_answer(request)
+        reading.site = request.body.get("site", reading.site)
         return {"site": reading.site, "site_is_fixed": False}
 
-    answer, staff = services.answer, join("olga", is_staff=True, language="en")
+    usual_answer, staff = services.answer, join("olga", is_staff=True, language="en")
     monkeypatch.setattr(services, "answer", policy)
     assert "Only members can read" not in staff.get("/mod/boards").text
     assert staff.post("/mod/reading", reading="staff").status == 422 and guest.get("/").status == 200
     assert staff.post("/mod/reading", reading="members").status == 303 and guest.get("/").status == 302
+    # While sign-up is open, the page warns that "anybody can" become a member.
     assert "Only members can read" in staff.get("/mod/boards").text and "anybody can" in staff.get("/mod/reading").text
     admission.set_mode(admission.BY_INVITATION)
     assert "anybody can" not in staff.get("/mod/reading").text
 
 
 def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Turn off the caches of sessions and of filtered messages, so that each change takes effect at once.
     for name in ("SESSION_SECONDS", "SHARED_SECONDS"):
         monkeypatch.setattr(filtering, name, 0)
     monkeypatch.setattr(filtering, "TIMEOUT_SECONDS", 60)
@@ -184,7 +191,7 @@ def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Readi
         filtering.StreamFilter(filtering.SharedFilter(), {"headers": [(b"cookie", cookie)]}) for cookie in (b"", cookies)
     )
 
-    def sent(stream: filtering.StreamFilter) -> list[str] | None:
+    def visible_ids(stream: filtering.StreamFilter) -> list[str] | None:
         """Pass an update about posts 7 and 8 through a viewer's filter.
 
         Return the ids that are left, or None if nothing is sent.
@@ -194,17 +201,20 @@ def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Readi
 
     try:
         reading.set(boards={1: "everybody", 2: "members", 3: "staff"}, posts={7: 1, 8: 2})
-        assert (sent(guest), sent(member)) == (["7"], ["7", "8"])
+        assert (visible_ids(guest), visible_ids(member)) == (["7"], ["7", "8"])
         reading.set(posts={7: 3})  # Post 7 moves to the staff's board.
-        assert (sent(guest), sent(member)) == (None, ["8"])
+        assert (visible_ids(guest), visible_ids(member)) == (None, ["8"])
         standing.suspend(User.objects.get(), by=None, reason="spam")
-        assert sent(member) is None
+        assert visible_ids(member) is None
         reading.set(site="members")
+        # The suspended member counts as a guest, so the stream is refused.
         with pytest.raises(filtering.NotAdmitted):
-            sent(member)
+            visible_ids(member)
         reading.is_down = True
         lease.reset()
+        # Without the policy, the viewer's permissions cannot be determined.
         with pytest.raises(badges.NotKnown):
-            sent(guest)
+            visible_ids(guest)
     finally:
+        # Close the database connection of the thread that looked up the sessions.
         badges._threads.submit(connections.close_all).result()
