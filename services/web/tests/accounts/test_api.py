@@ -46,9 +46,9 @@ def test_sign_up_returns_a_token_and_publishes_user_created() -> None:
 
 
 def test_log_in_gives_a_token() -> None:
-    made = post("/v1/accounts", name="minji", password=PASSWORD).json()
+    account = post("/v1/accounts", name="minji", password=PASSWORD).json()
     answer = post("/v1/tokens", name="MINJI", password=PASSWORD)
-    assert answer.status_code == 201 and answer.json()["id"] == made["id"]
+    assert answer.status_code == 201 and answer.json()["id"] == account["id"]
 
 
 @pytest.mark.parametrize("name", ["Minji", "ｍｉｎｊｉ"])
@@ -74,7 +74,7 @@ def test_a_password_that_is_easily_guessed_is_not_allowed(password: str, code: s
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("body", "found"),
+    ("body", "error_codes"),
     [
         ({}, {"name": "required", "password": "required"}),
         ({"name": "minji", "password": "short"}, {"password": "min_length"}),
@@ -82,9 +82,9 @@ def test_a_password_that_is_easily_guessed_is_not_allowed(password: str, code: s
         ({"name": "a/b", "password": PASSWORD}, {"name": "name_letters"}),
     ],
 )
-def test_bad_input_names_its_field(body: dict[str, str], found: dict[str, str]) -> None:
+def test_bad_input_names_its_field(body: dict[str, str], error_codes: dict[str, str]) -> None:
     answer = post("/v1/accounts", **body)
-    assert answer.status_code == 400 and problems(answer) == found
+    assert answer.status_code == 400 and problems(answer) == error_codes
 
 
 def test_wrong_password_and_unknown_name_get_the_same_response() -> None:
@@ -120,19 +120,20 @@ def test_failed_logins_are_rate_limited_by_address(limits: Any) -> None:
 
 
 def test_failed_logins_from_one_network_do_not_lock_out_another(limits: Any) -> None:
-    """Wrong passwords from one network leave the others alone; many networks together are limited too."""
+    """The fixture allows three failures for a name from one network, and five for a name from all networks together."""
     post("/v1/accounts", name="minji", password=PASSWORD)
-    wrong = [post("/v1/tokens", "192.0.2.1", name="minji", password="x").status_code for _ in range(5)]
-    assert wrong == [401, 401, 401, 429, 429]
+    statuses = [post("/v1/tokens", "192.0.2.1", name="minji", password="x").status_code for _ in range(5)]
+    assert statuses == [401, 401, 401, 429, 429]
     assert post("/v1/tokens", "192.0.2.2", name="minji", password=PASSWORD).status_code == 201
+    # Three failures are counted so far. Two more, each from a new network, reach the name's total of five.
     networks = [f"2001:db8:{number}::1" for number in range(3)]
     assert [post("/v1/tokens", network, name="minji", password="x").status_code for network in networks] == [401, 401, 429]
 
 
 def test_sign_ups_are_rate_limited_by_network(limits: Any) -> None:
     """Sign-ups from the machine itself, as by a test or an example, are not limited."""
-    made = [post("/v1/accounts", "192.0.2.1", name=f"name{number}", password=PASSWORD) for number in range(3)]
-    assert [answer.status_code for answer in made] == [201, 201, 429] and int(made[2]["Retry-After"]) > 0
+    answers = [post("/v1/accounts", "192.0.2.1", name=f"name{number}", password=PASSWORD) for number in range(3)]
+    assert [answer.status_code for answer in answers] == [201, 201, 429] and int(answers[2]["Retry-After"]) > 0
     assert {post("/v1/accounts", name=f"own{number}", password=PASSWORD).status_code for number in range(3)} == {201}
 
 
@@ -182,7 +183,8 @@ def test_existing_accounts_with_similar_names_keep_working() -> None:
     older, newer = account_create(name="olga", password=PASSWORD), account_create(name="other", password=PASSWORD)
     User.objects.filter(id=newer.id).update(name="oIga", folded_name="oiga")
     User.objects.update(skeleton=None)
+    # Run the migration's data step, which computes the skeletons of all accounts.
     import_module("board_web.accounts.migrations.0003_skeleton").fill(apps, SimpleNamespace(connection=connection))
-    found = [post("/v1/tokens", name=name, password=PASSWORD).json()["id"] for name in ("olga", "oIga")]
-    assert found == [str(older.id), str(newer.id)]
+    account_ids = [post("/v1/tokens", name=name, password=PASSWORD).json()["id"] for name in ("olga", "oIga")]
+    assert account_ids == [str(older.id), str(newer.id)]
     assert problems(post("/v1/accounts", name="o1ga", password=PASSWORD)) == {"name": "name_similar"}

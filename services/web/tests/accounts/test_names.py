@@ -17,11 +17,11 @@ from servicekit.rest.problems import BadInput
 
 
 @pytest.mark.parametrize(
-    ("given", "shown"),
+    ("typed_name", "stored_name"),
     [("minji", "minji"), (" jun_h ", "jun_h"), ("배포하는토끼", "배포하는토끼"), ("ｋａｆｋａ１", "kafka1"), ("김-7", "김-7")],
 )
-def test_valid_name_is_accepted_and_normalized(given: str, shown: str) -> None:
-    assert parse_name(given) == shown
+def test_valid_name_is_accepted_and_normalized(typed_name: str, stored_name: str) -> None:
+    assert parse_name(typed_name) == stored_name
 
 
 def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
@@ -30,7 +30,7 @@ def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
 
 
 @pytest.mark.parametrize(
-    "given",
+    "name",
     [
         "",
         "a",
@@ -38,11 +38,11 @@ def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
         "a/b",
         "a(b",
         "ß" * 11,  # Too long once it is folded to "ss".
-        "i\u0307" * 11,
+        "i\u0307" * 11,  # "i" with a combining dot above.
         "i\u0307",
         "1st",
         "_x",
-        "ㅋㅋ",
+        "ㅋㅋ",  # Korean consonants that form no syllable.
         "аdmin",  # The first letter is Cyrillic.
         "x@y",
         "<b>x",
@@ -52,9 +52,9 @@ def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
         "a\nb",
     ],
 )
-def test_invalid_name_is_rejected(given: str) -> None:
+def test_invalid_name_is_rejected(name: str) -> None:
     with pytest.raises(BadInput) as caught:
-        parse_name(given)
+        parse_name(name)
     assert caught.value.field == "name"
 
 
@@ -80,6 +80,7 @@ def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
 @pytest.mark.parametrize(
     "name",
     [
+        # Cyrillic, Chinese, Japanese, Korean, Greek and extended Latin. Japanese and Korean names may combine scripts.
         *(
             "Ольга",
             "王伟",
@@ -93,6 +94,7 @@ def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
             "Əli",
             "Ọlọ́run",
         ),
+        # Arabic, Hebrew, South and Southeast Asian scripts, Armenian and Georgian, with the marks and joiners that they need.
         *(
             "محمد علي",
             "مُحَمَّد",
@@ -164,6 +166,7 @@ def test_mixed_scripts_and_invisible_characters_are_refused(code: str, names: li
     ],
 )
 def test_confusable_names_are_detected_as_alike(pair: str) -> None:
+    """Each pair is two names, separated by a slash, that a reader could mistake for each other."""
     assert look_alike(*pair.split("/"))
 
 
@@ -175,25 +178,29 @@ def test_confusable_names_are_detected_as_alike(pair: str) -> None:
     ],
 )
 def test_distinct_names_are_not_detected_as_alike(pair: str) -> None:
+    """Each pair is two names, separated by a slash, that are similar but visibly different."""
     assert not look_alike(*pair.split("/"))
 
 
 def test_a_reserved_word_in_another_script_is_reserved() -> None:
+    """The names imitate "ADMIN", "STAFF" and "system" with Greek or Cyrillic letters."""
     assert is_reserved("ΑDΜΙΝ") and is_reserved("ЅТАFF") and is_reserved("ѕуѕtem")
 
 
 @pytest.mark.full
 def test_every_accepted_name_can_be_mentioned() -> None:
-    """The mention parser must find every valid name, as `board verify` expects. The large Han and Hangul blocks are left out."""
-    accepted = []
+    """Every valid name can be written as @name. `words_in` finds a text's mentions, and `names_in` the names they may mean."""
+    valid_names = []
+    # Try each letter, mark and number (category L, M or N) in a name. The ranges skip the large Han and Hangul blocks.
     for character in map(chr, (*range(0xA0, 0x3400), *range(0xA000, 0xAC00), *range(0xFB00, 0x20000))):
         if unicodedata.category(character)[0] in "LMN":
             with suppress(BadInput):
-                accepted.append(parse_name(character * 2 if character.isalpha() else f"ab{character}"))
-    missed = [
-        name for name in accepted if not any(fold(name) in mentions.names_in(word) for word in mentions.words_in(f"@{name}"))
+                valid_names.append(parse_name(character * 2 if character.isalpha() else f"ab{character}"))
+    missed_names = [
+        name for name in valid_names if not any(fold(name) in mentions.names_in(word) for word in mentions.words_in(f"@{name}"))
     ]
-    assert "ㇷㇷ" in accepted and not missed
+    # The name in small katakana shows that the loop has reached rare letters.
+    assert "ㇷㇷ" in valid_names and not missed_names
 
 
 @pytest.mark.full
@@ -201,6 +208,9 @@ def test_every_accepted_name_can_be_mentioned() -> None:
 def test_the_letters_of_the_published_pattern_are_accepted(letter: str) -> None:
     """SCRIPT_LETTERS are the regular expressions for one letter of each script, from the API's pattern for names."""
     # Expand each character class of the expression: the first has the base letters, and the others their optional marks.
-    first, *marks = ([chr(code) for code in range(0xA000) if re.match(part, chr(code))] for part in re.findall(r"\[.*?]", letter))
-    names = [f"{character} {first[0]}" for character in first] + [first[0] + "".join(signs) for signs in product(*marks) if signs]
+    character_classes = re.findall(r"\[.*?]", letter)
+    bases, *marks = ([chr(code) for code in range(0xA000) if re.match(pattern, chr(code))] for pattern in character_classes)
+    # Build a name from each base letter, and a name from the first base letter with each combination of marks.
+    names = [f"{base} {bases[0]}" for base in bases]
+    names += [bases[0] + "".join(combination) for combination in product(*marks) if combination]
     assert len(names) > 20 and [parse_name(name) for name in names] == names

@@ -5,6 +5,8 @@ command line. `Decision` is the moderation log.
 
 Tokens are signed, so services need a list to reject revoked ones. The web service keeps that list in `Revocation` rows and writes
 it to Valkey, and the worker's `Announcer` writes it again if it is missing. `revocations.known` is a service's copy.
+The list has each account's lowest valid generation: a counter that every token carries, and that a revocation increases.
+`announcer.check()` is one such write. `standing.revoke_tokens` revokes all tokens of an account.
 """
 
 from contextlib import suppress
@@ -69,16 +71,19 @@ def ask_for_token(name: str, password: str = PASSWORD) -> Any:
 def test_suspension_revokes_tokens_gives_its_reason_and_is_published() -> None:
     mina, spammer = person("mina", is_staff=True), person("spammer")
     token, until = ask_for_token("spammer").json()["token"], now() + HOUR
-    read_before = User.objects.get(id=spammer.id)
-    for _ in range(2):
+    # A login that is under way has loaded the account before the suspension.
+    stale_spammer = User.objects.get(id=spammer.id)
+    for _ in range(2):  # The repeated suspension must add no event and no log entry.
         standing.suspend(spammer, by=mina, reason=" sells\r\nwatches ", until=until)
     assert not is_accepted(token) and is_accepted(keys.token_for(mina, HOUR))
-    assert not is_accepted(keys.token_for(read_before, HOUR)), "a log-in that was under way gets no usable token"
+    assert not is_accepted(keys.token_for(stale_spammer, HOUR)), "a log-in that was under way gets no usable token"
     refusal = ask_for_token("spammer")
     assert (refusal.status_code, refusal.json()["code"]) == (403, "suspended")
     assert "sells watches" in refusal.json()["title"] and f"{until:%Y-%m-%dT%H:%M}" in refusal.json()["title"]
+    # Without the right password, nobody learns that the account is suspended.
     assert ask_for_token("spammer", "a guess").json() == ask_for_token("mina", "a guess").json()
 
+    # After the suspension is lifted, new tokens work, but the old token stays revoked.
     standing.unsuspend(spammer, by=None, reason="")
     assert is_accepted(ask_for_token("spammer").json()["token"]) and not is_accepted(token)
     updates = [event.data for event in outbox_events() if event.type == "user.updated"]
@@ -129,22 +134,25 @@ def test_tokens_are_revoked_on_loss_of_staff_status_password_change_and_deletion
 
 def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServer) -> None:
     mina, other, announcer = person("one"), person("other"), revoking.Announcer()
-    first, second = keys.token_for(mina, HOUR), keys.token_for(other, HOUR)
+    minas_token, others_token = keys.token_for(mina, HOUR), keys.token_for(other, HOUR)
     standing.revoke_tokens(mina)
-    assert not is_accepted(first)
+    assert not is_accepted(minas_token)
+    # Valkey loses the list, but the service keeps its copy.
     with valkey.client() as client:
         client.flushall()
-    assert not is_accepted(first)
+    assert not is_accepted(minas_token)
+    # While Valkey is down, a new revocation cannot reach the service, and the worker warns of that.
     valkey.kill()
     try:
         standing.revoke_tokens(other)
         announcer.check()
-        assert not is_accepted(first) and is_accepted(second) and announcer.warning() is not None
+        assert not is_accepted(minas_token) and is_accepted(others_token) and announcer.warning() is not None
     finally:
         valkey.start()
+    # Once Valkey is back, the worker writes the whole list again.
     announcer.check()
     revocations.known = revocations.Revocations()  # a restarted service
-    assert not is_accepted(first) and not is_accepted(second) and announcer.warning() is None
+    assert not is_accepted(minas_token) and not is_accepted(others_token) and announcer.warning() is None
 
 
 @pytest.mark.usefixtures("valkey")
@@ -155,29 +163,32 @@ def test_an_older_list_in_valkey_brings_no_revoked_token_back() -> None:
     assert not is_accepted(token)
     revocations.announce({})  # Write an empty list.
     assert not is_accepted(token) and is_accepted(keys.token_for(mina, HOUR))
-    assert not revocations.known.is_revoked(mina.id, 0, (now() + HOUR).timestamp()), "a login after a database restore must work"
+    # A restored database may really be back at generation 0. So a token of that generation is valid if it is issued later.
+    is_revoked = revocations.known.is_revoked(mina.id, generation=0, issued_at=(now() + HOUR).timestamp())
+    assert not is_revoked, "a login after a database restore must work"
 
 
 def test_tokens_are_revoked_while_valkey_is_out_of_memory(valkey: ValkeyServer) -> None:
     mina, jun, announcer = person("mina"), person("jun"), revoking.Announcer()
-    suspended, revoked = keys.token_for(mina, HOUR), keys.token_for(jun, HOUR)
-    with valkey.client() as client, client.pubsub() as changes:
+    minas_token, juns_token = keys.token_for(mina, HOUR), keys.token_for(jun, HOUR)
+    with valkey.client() as client, client.pubsub() as subscription:
+        # With a limit of one byte, Valkey refuses ordinary writes. It must still store and publish the list.
         client.config_set("maxmemory", "1")
         try:
             with pytest.raises(OutOfMemoryError):
                 client.set("anything", "else")
-            changes.subscribe(revocations.KEY)
-            assert changes.get_message(timeout=30)["type"] == "subscribe"
+            subscription.subscribe(revocations.KEY)
+            assert subscription.get_message(timeout=30)["type"] == "subscribe"
             standing.suspend(mina, by=None, reason="spam")
-            assert not is_accepted(suspended) and is_accepted(revoked)
-            assert changes.get_message(timeout=30)["type"] == "message"
+            assert not is_accepted(minas_token) and is_accepted(juns_token)
+            assert subscription.get_message(timeout=30)["type"] == "message"
             standing.revoke_tokens(jun)
-            assert not is_accepted(revoked)
+            assert not is_accepted(juns_token)
             # The worker also writes a lost list again.
             client.flushall()
             announcer.check()
             revocations.known = revocations.Revocations()  # a restarted service
-            assert not is_accepted(suspended) and not is_accepted(revoked) and announcer.warning() is None
+            assert not is_accepted(minas_token) and not is_accepted(juns_token) and announcer.warning() is None
         finally:
             client.config_set("maxmemory", "0")
 
@@ -193,6 +204,7 @@ def test_last_member_of_staff_can_be_removed_only_by_the_operator() -> None:
         standing.set_staff(member, True, by=member)
     standing.set_staff(mina, False, by=None)
     assert not User.objects.get(id=mina.id).is_staff
+    # The site now has no staff, but a newcomer must not get the status that a new site gives to its first account.
     assert not services.sign_up(name="next", password=PASSWORD, address="127.0.0.1", first_is_staff=True).is_staff
 
 
@@ -208,18 +220,19 @@ def test_one_stays_when_two_staff_remove_each_other_concurrently() -> None:
 
 
 def test_an_approval_lets_a_waiting_account_in_once() -> None:
-    mina, newcomer, approved = person("mina"), person("newcomer"), []
+    mina, newcomer, signals = person("mina"), person("newcomer"), []
     standing.set_staff(mina, True, by=None)
     User.objects.filter(id=newcomer.id).update(is_waiting=True)
 
     def note(sender: type, user: User, **signal: Any) -> None:
-        approved.append((sender, user))
+        """Record that the Django signal `approved` was sent."""
+        signals.append((sender, user))
 
     standing.approved.connect(note)
     for _ in range(2):
         standing.approve(newcomer, by=mina)
     standing.approved.disconnect(note)
-    assert (approved, User.objects.get(id=newcomer.id).is_waiting) == ([(User, newcomer)], False)
+    assert (signals, User.objects.get(id=newcomer.id).is_waiting) == ([(User, newcomer)], False)
     assert list(Decision.objects.filter(action="approve").values_list("staff_id", "reason")) == [(mina.id, "")]
 
 

@@ -29,7 +29,7 @@ Join = Callable[..., Visitor]
 
 @pytest.fixture(autouse=True)
 def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Start with an empty cache, in which nothing expires during a test."""
+    """Start with an empty cache, in which nothing expires during a test. `server` is a real Valkey server."""
     settings.VALKEY_URL = server.url
     for module, name in ((hot_posts, "TTL_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, 600)
@@ -56,6 +56,7 @@ def test_hot_post_is_served_from_the_cache_until_it_changes(guest: Visitor, serv
     comment["content"] = "after"
     changes.Changes().note(post["id"])
     assert "after" in guest.get(path).text
+    # The marker still exists, so this change needs no new one to be seen.
     post["hidden_reason"] = "spam"
     assert guest.get(path).status == 403
 
@@ -64,11 +65,13 @@ def test_guests_share_a_page_per_language_and_deleted_accounts_are_left_out(join
     guest, minji, post = Visitor(), join("minji"), services.article()
     services.comment(post["id"], content="secret", writer_id=minji.id)
     path = make_hot(guest, services, post)
+    # A guest who reads English must not fill the cache for guests who read Korean, the default.
     assert "Log in to comment" in Visitor("en").get(path).text
-    first, second = guest.get(path), guest.get(path)
-    assert first.html == second.html and "secret" in second.text and "Log in to comment" not in second.text
+    first_page, second_page = guest.get(path), guest.get(path)
+    assert first_page.html == second_page.html and "secret" in second_page.text and "Log in to comment" not in second_page.text
     # The second response rendered no template, so it came from the cache.
-    assert first.response.templates and not second.response.templates and "Cookie" in second.response["Vary"]
+    assert first_page.response.templates and not second_page.response.templates and "Cookie" in second_page.response["Vary"]
+    # The comment of a deleted account disappears at once, although the services are not asked again.
     leaving.account_delete(User.objects.get(id=minji.id), by=None)
     assert "secret" not in guest.get(path).html and services.asked == []
 
@@ -86,13 +89,14 @@ def test_nothing_is_cached_while_valkey_fails(guest: Visitor, services: BoardSer
 def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Visitor, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()
     comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
+    # Jun blocks minji, and minji likes the post. On a page, `aria-pressed` marks the reader's own like.
     jun.post("/u/minji/block", form_at="/u/minji")
     services.now.likes.add((post["id"], minji.id))
     path = make_hot(minji, services, post)
-    mine, of_guest = minji.get(path).html, guest.get(path).html
+    minjis_html, guests_html = minji.get(path).html, guest.get(path).html
     assert services.asked == []
-    assert 'aria-pressed="true"' in mine and f"/c/{comment['id']}/edit" in mine
-    assert "by minji" in of_guest and f"/c/{comment['id']}/edit" not in of_guest
+    assert 'aria-pressed="true"' in minjis_html and f"/c/{comment['id']}/edit" in minjis_html
+    assert "by minji" in guests_html and f"/c/{comment['id']}/edit" not in guests_html
     for html in (jun.get(path).html, jun.get(path).html):
         assert 'aria-pressed="true"' not in html and "by minji" not in html
     assert [service for service, _, _ in services.asked] == ["read-view"]  # Only to ask, once, whether jun likes the post.
@@ -100,31 +104,34 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
 
 @pytest.mark.full
 def test_hidden_posts_and_comments_are_not_cached_for_others(join: Join, guest: Visitor, services: BoardServices) -> None:
-    boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
+    boss, post, hidden_post = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
     minji = join("minji")
     services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
+    # Staff and the comment's author may read the hidden comment, and their views make the post hot.
     for reader in (boss, minji):
         path = make_hot(reader, services, post)
         assert "secret" in reader.get(path).text
     assert "secret" not in guest.get(path).html
-    assert guest.get(make_hot(boss, services, hidden)).status == 403
+    assert guest.get(make_hot(boss, services, hidden_post)).status == 403
 
 
 def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`comment_cache` keeps pages of comments, and revalidates each with the comment service by its ETag."""
     # The comment service's responses, with the ETags a, a, b, b. None stands for 304 Not Modified.
     pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
-    answers, sent = iter(zip(pages, "aabb", strict=True)), []
+    answers = iter(zip(pages, "aabb", strict=True))
+    sent_etags = []
 
     def ask(*_: str, headers: dict[str, str] | None, **__: Any) -> Response:
-        sent.append(headers and headers["If-None-Match"])
+        sent_etags.append(headers["If-None-Match"] if headers else None)
         body, tag = next(answers)
         return Response(body, {"ETag": tag, "Content-Length": "30"})
 
     monkeypatch.setattr(comment_cache, "ask", ask)
     monkeypatch.setattr(comment_cache, "_cache", LRUCache(1))
-    # Must not alter the cache.
-    found = [comment_cache.fetch_page("comments", None, {})["items"][0].pop("content") for _ in pages]
-    assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
+    # `pop` changes each returned page. That page must be a copy, or else the next 304 would return it without its content.
+    contents = [comment_cache.fetch_page("comments", None, {})["items"][0].pop("content") for _ in pages]
+    assert (contents, sent_etags) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
 
 
 @pytest.mark.full

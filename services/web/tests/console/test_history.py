@@ -18,14 +18,15 @@ from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
 
 
 def cluster(alive: tuple[int, ...] = (1, 2, 3), lag: int = 0, log_end: int = 50, partitions: int = 9) -> Cluster:
-    """Broker 2 leads all partitions while it is alive, and 3 afterwards."""
-    leader = 2 if 2 in alive else 3
+    """Return a cluster with the topic "orders" and the group "readers". Broker 2 leads while it is alive, and else broker 3."""
+    leader = 2 if 2 in alive else 3  # Also used as the leader epoch, so that the epoch grows with the failover.
     return Cluster(
         "id",
         {
             broker_id: Broker(broker_id, "localhost", 9000 + broker_id, fenced=False, answers=broker_id in alive)
             for broker_id in (1, 2, 3)
         },
+        # `log_end` is the end of the controllers' metadata log.
         Quorum(1, 1, tuple(Voter(voter_id, log_end, 0) for voter_id in (1, 2, 3))),
         {
             ("orders", index): Partition("orders", index, leader, leader, (1, 2, 3), alive, (), 0, 10)
@@ -45,29 +46,40 @@ def test_similar_changes_are_merged_into_one_entry_with_a_count() -> None:
         (LeaderChanged, 1500, 9),
         (IsrChanged, 1500, 9),
     ]
-    few = next_snapshot(next_snapshot(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
-    assert few.recent_changes[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))  # Leader 2 to 3, epoch 2 to 3.
+    one_partition = next_snapshot(next_snapshot(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
+    assert one_partition.recent_changes[1] == TimedChange(
+        1500, LeaderChanged("orders", 0, 2, 3, 2, 3)
+    )  # Leader 2 to 3, epoch 2 to 3.
 
 
 def test_controller_change_is_recorded_after_a_gap_without_a_leader() -> None:
-    snapshot, voters = next_snapshot(None, 1000, cluster()), cluster().quorum
-    assert voters is not None
+    snapshot = next_snapshot(None, 1000, cluster())
+    quorum = cluster().quorum
+    assert quorum is not None
     for at_ms in (1500, 2000):
         snapshot = next_snapshot(snapshot, at_ms, replace(cluster(), quorum=None))
         assert (snapshot.cluster.quorum, snapshot.recent_changes) == (None, ())
-    elected = replace(cluster(), quorum=replace(voters, leader=3, epoch=2))
-    assert next_snapshot(snapshot, 2500, elected).recent_changes == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
-    # After a longer gap, the time of the election is unknown.
-    late = next_snapshot(snapshot, 2001 + GAP_MS, replace(cluster(), quorum=None))
-    assert next_snapshot(late, 2002 + GAP_MS, elected).recent_changes == ()
+    # The change is controller 1 to 3, and epoch 1 to 2.
+    after_election = replace(cluster(), quorum=replace(quorum, leader=3, epoch=2))
+    assert next_snapshot(snapshot, 2500, after_election).recent_changes == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
+    # After a longer gap, the time of the election is unknown, so no change is recorded.
+    after_long_gap = next_snapshot(snapshot, 2001 + GAP_MS, replace(cluster(), quorum=None))
+    assert next_snapshot(after_long_gap, 2002 + GAP_MS, after_election).recent_changes == ()
 
 
 def test_replicas_that_return_one_after_another_are_counted_together() -> None:
-    short, snapshot = cluster(alive=(1, 3)), next_snapshot(None, 1000, cluster(alive=(1, 3)))
+    degraded_cluster = cluster(alive=(1, 3))
+    snapshot = next_snapshot(None, 1000, cluster(alive=(1, 3)))
+    # In each snapshot, broker 2 is back in the ISR of one more partition. The keys are (topic, index).
     for number in range(3):
-        returned = {key: replace(partition, isr=(1, 2, 3)) for key, partition in short.partitions.items() if key[1] <= number}
-        snapshot = next_snapshot(snapshot, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
-    assert snapshot.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)  # None left, and 2 joined.
+        in_sync = {
+            key: replace(partition, isr=(1, 2, 3)) for key, partition in degraded_cluster.partitions.items() if key[1] <= number
+        }
+        snapshot = next_snapshot(
+            snapshot, 2000 + number, replace(degraded_cluster, partitions={**degraded_cluster.partitions, **in_sync})
+        )
+    # No broker left the ISR, and broker 2 joined it in three partitions.
+    assert snapshot.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
 
 
 def test_change_during_a_gap_between_snapshots_is_not_recorded() -> None:
@@ -84,15 +96,17 @@ def test_recent_changes_expire() -> None:
 
 
 def test_groups_are_kept_while_their_coordinator_is_unavailable() -> None:
+    """`groups_complete=False` means that a coordinator did not respond. Only a complete answer removes a group."""
     before = next_snapshot(None, 1000, cluster(lag=3))
-    lost = next_snapshot(before, 1500, replace(cluster(), groups={}, groups_complete=False))
-    assert (lost.cluster.groups, lost.lags) == (before.cluster.groups, before.lags)
-    assert next_snapshot(lost, 2000, replace(cluster(), groups={})).cluster.groups == {}
+    without_coordinator = next_snapshot(before, 1500, replace(cluster(), groups={}, groups_complete=False))
+    assert (without_coordinator.cluster.groups, without_coordinator.lags) == (before.cluster.groups, before.lags)
+    assert next_snapshot(without_coordinator, 2000, replace(cluster(), groups={})).cluster.groups == {}
 
 
 def test_last_state_is_kept_when_no_broker_answers() -> None:
     before = next_snapshot(None, 1000, cluster())
     after = next_snapshot(before, 1500, None)
+    # `seen_ms` is when a broker last confirmed the state.
     assert (after.seen_ms, after.cluster.alive, after.cluster.partitions) == (1000, (), before.cluster.partitions)
     assert before.is_current and not after.is_current
     assert next_snapshot(None, 1000, None).cluster == Cluster()
@@ -101,29 +115,31 @@ def test_last_state_is_kept_when_no_broker_answers() -> None:
 def test_growing_offsets_and_ages_do_not_count_as_a_change() -> None:
     before = next_snapshot(None, 1000, cluster())
     assert not has_changed(before, next_snapshot(before, 1500, cluster(log_end=52)))
-    abandoned = cluster().groups["readers"]
-    older = replace(abandoned, positions=(replace(abandoned.positions[0], seconds_behind=7.5),))
-    assert not has_changed(before, next_snapshot(before, 1500, replace(cluster(), groups={"readers": older})))
+    group = cluster().groups["readers"]
+    aged_group = replace(group, positions=(replace(group.positions[0], seconds_behind=7.5),))
+    assert not has_changed(before, next_snapshot(before, 1500, replace(cluster(), groups={"readers": aged_group})))
     assert has_changed(before, next_snapshot(before, 1500, cluster(lag=1)))
     assert has_changed(before, next_snapshot(before, 1500, cluster(alive=(1, 3))))
 
 
 def test_lag_history_keeps_the_maximum_of_each_interval() -> None:
-    span = LAG_SECONDS * 1000
-    snapshot = next_snapshot(None, span, cluster(lag=1))
-    for at_ms, lag in ((span + 1, 7), (span + 2, 2), (2 * span, 3), (5 * span, 4)):
+    """`lags` has each group's history: one value for each interval of LAG_SECONDS, and at most LAGS_MAX values."""
+    interval_ms = LAG_SECONDS * 1000
+    snapshot = next_snapshot(None, interval_ms, cluster(lag=1))
+    for at_ms, lag in ((interval_ms + 1, 7), (interval_ms + 2, 2), (2 * interval_ms, 3), (5 * interval_ms, 4)):
         snapshot = next_snapshot(snapshot, at_ms, cluster(lag=lag))
     assert snapshot.lags == {"readers": (7, 3, None, None, 4)}  # None is an interval without a sample.
-    assert len(next_snapshot(snapshot, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
+    assert len(next_snapshot(snapshot, interval_ms * 10_000, cluster()).lags["readers"]) == LAGS_MAX
 
 
 def test_group_keeps_its_lag_history_while_its_coordinator_moves() -> None:
-    span, found = LAG_SECONDS * 1000, cluster(lag=2)
-    snapshot = next_snapshot(None, span, found)
-    for at_ms in (span + 1, 2 * span):
-        snapshot = next_snapshot(snapshot, at_ms, replace(found, groups={}, groups_complete=False))
-    assert next_snapshot(snapshot, 3 * span, found).lags == {"readers": (2, None, 2)}
-    assert next_snapshot(snapshot, 3 * span, replace(found, groups={})).lags == {}
+    interval_ms = LAG_SECONDS * 1000
+    lagging_cluster = cluster(lag=2)
+    snapshot = next_snapshot(None, interval_ms, lagging_cluster)
+    for at_ms in (interval_ms + 1, 2 * interval_ms):
+        snapshot = next_snapshot(snapshot, at_ms, replace(lagging_cluster, groups={}, groups_complete=False))
+    assert next_snapshot(snapshot, 3 * interval_ms, lagging_cluster).lags == {"readers": (2, None, 2)}
+    assert next_snapshot(snapshot, 3 * interval_ms, replace(lagging_cluster, groups={})).lags == {}
 
 
 def test_snapshot_survives_encoding_and_decoding() -> None:
@@ -140,6 +156,8 @@ def test_replica_that_leaves_the_isr_twice_is_recorded_twice() -> None:
 
 
 def test_resumed_broker_is_shown_as_hanging_until_it_is_unfenced() -> None:
+    """A broker that has hung answers again before the controller unfences it. A broker that dies no longer hangs."""
+
     def with_broker(**state: bool) -> Cluster:
         return replace(cluster(), brokers={**cluster().brokers, 3: Broker(3, "localhost", 9003, **state)})
 
@@ -152,6 +170,7 @@ def test_resumed_broker_is_shown_as_hanging_until_it_is_unfenced() -> None:
 
 def test_new_transaction_counts_as_a_change() -> None:
     before = next_snapshot(None, 1000, cluster())
-    opened = replace(cluster(), transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 0, 1200, 60_000)})
-    after = next_snapshot(before, 1500, opened)
-    assert has_changed(before, after) and not has_changed(after, next_snapshot(after, 2000, opened))
+    # Id, state, coordinator, producer id, producer epoch, start in ms, timeout in ms.
+    with_transaction = replace(cluster(), transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 0, 1200, 60_000)})
+    after = next_snapshot(before, 1500, with_transaction)
+    assert has_changed(before, after) and not has_changed(after, next_snapshot(after, 2000, with_transaction))

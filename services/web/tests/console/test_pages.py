@@ -13,6 +13,11 @@ services, including their outboxes (`unsent`, `events`).
 The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
 start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`. The
 controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
+
+A dead letter is a record that a consumer group could not process, and has copied to its topic `<topic>.<group>.dlt`. Staff replay
+or drop it, and a `Decision` row records that. `services.replayed` lists the replay requests, and `services.down` names the
+services that fail. `snapshots.shown(request)` returns the snapshot for a page, and `snapshots.past(time in ms)` an earlier one.
+Pages write a partition as "topic·0", and an offset as "@12".
 """
 
 import gzip
@@ -39,7 +44,7 @@ from servicekit.outbox.faults import Fault
 from tinykraft_cluster.settings import topic_settings
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
 
-RECORDS = "/console/topics/read_view-jobs/0"
+RECORDS = "/console/topics/read_view-jobs/0"  # The page of the records in partition 0 of one of the site's topics.
 Override = Callable[..., None]
 # The tests share a log, and a post's journey begins at its first record, so each test needs unused post ids.
 UNUSED_IDS = itertools.count(5001)
@@ -56,22 +61,23 @@ def override_cluster(log: Any, monkeypatch: pytest.MonkeyPatch) -> Override:
 
 def offsets(page: Any) -> list[int]:
     """Return the offsets of the records on a page, in order."""
-    return [int(found.replace(",", "")) for found in re.findall(r'<a class="at" href="\?offset=\d+">([\d,]+)</a>', page.html)]
+    return [int(offset.replace(",", "")) for offset in re.findall(r'<a class="at" href="\?offset=\d+">([\d,]+)</a>', page.html)]
 
 
 def link(page: Any, rel: str) -> str:
-    found = re.search(rf'rel="{rel}" href="(\?[^"]+)"', page.html)
-    assert found is not None, f"no link to {rel}"
-    return RECORDS + found[1]
+    """Return the URL of the page's link to older records ("next") or to newer ones ("prev")."""
+    match = re.search(rf'rel="{rel}" href="(\?[^"]+)"', page.html)
+    assert match is not None, f"no link to {rel}"
+    return RECORDS + match[1]
 
 
 @pytest.fixture(scope="module")
 def written(broker: str) -> range:
-    """Sixty records, more than two pages."""
+    """Write sixty records, which fill more than two pages of 25, and return their offsets."""
     from .conftest import Log
 
-    written = [Log(broker).write("read_view-jobs", b"%d" % number, b"a key") for number in range(60)]
-    return range(written[0], written[-1] + 1)
+    new_offsets = [Log(broker).write("read_view-jobs", b"%d" % number, b"a key") for number in range(60)]
+    return range(new_offsets[0], new_offsets[-1] + 1)
 
 
 def test_records_are_paginated(log: Any, written: range, guest: Visitor) -> None:
@@ -163,17 +169,18 @@ def test_group_with_undescribed_members_shows_dashes(log: Any, override_cluster:
 
 @pytest.mark.full
 def test_groups_have_their_type_and_epoch(log: Any, override_cluster: Override, guest: Visitor) -> None:
+    """The type "consumer" uses KIP-848's rebalance protocol. "share" is a share group (KIP-932), which works as a queue."""
     member = Member("worker-1", "worker", "/127.0.0.1", (("user-topic", 0),))
     override_cluster(
         groups={"newer": Group("newer", "Reconciling", 1, (member,), (), "consumer", 1234)},
         share_groups={"shared": Group("shared", "Stable", 1, (member,), (), "share", 7)},
     )
-    listed = guest.get("/console/groups").text
-    assert "newer consumer 1234 Reconciling 1" in listed and "shared share 7 Stable 1 – – –" in listed
-    newer, shared = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
+    list_text = guest.get("/console/groups").text
+    assert "newer consumer 1234 Reconciling 1" in list_text and "shared share 7 Stable 1 – – –" in list_text
+    consumer_text, share_text = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
     # Korean: "group type", "epoch", "without stopping"
-    assert "그룹 유형 consumer · 에포크 1234" in newer and "멈추지 않고" in newer
-    assert "그룹 유형 share · 에포크 7" in shared and "worker-1 /127.0.0.1 user-topic·0" in shared
+    assert "그룹 유형 consumer · 에포크 1234" in consumer_text and "멈추지 않고" in consumer_text
+    assert "그룹 유형 share · 에포크 7" in share_text and "worker-1 /127.0.0.1 user-topic·0" in share_text
 
 
 def test_group_is_503_while_its_coordinator_moves(log: Any, override_cluster: Override, guest: Visitor) -> None:
@@ -197,63 +204,69 @@ def test_quorum_page_says_when_the_leader_is_unknown(log: Any, override_cluster:
 def test_journey_shows_when_a_group_read_the_post(
     log: Any, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The time is derived from the snapshots of the last minutes."""
+    """The page searches the past snapshots for the first one in which the group has committed an offset beyond the record."""
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
-    before = snapshots.shown(HttpRequest())
+    before_commit = snapshots.shown(HttpRequest())
     log.commit("a-reader", "article-topic", offset + 1)
-    after = replace(snapshots.shown(HttpRequest()), at_ms=before.at_ms + 1)
+    after_commit = replace(snapshots.shown(HttpRequest()), at_ms=before_commit.at_ms + 1)
+    # The two snapshots are 1 ms apart, so the search must be that precise.
     monkeypatch.setattr(journey_pages, "PRECISION_MS", 1)
-    path, time = f"/console/journey/{article['id']}", "<b>a-reader</b> <time"
-    monkeypatch.setattr(snapshots, "past", lambda at_ms: after)
-    assert time not in guest.get(path).html
-    # After a gap between snapshots, the post may have been read long before.
-    earlier = replace(before, at_ms=before.at_ms - 60_000)
-    monkeypatch.setattr(snapshots, "past", lambda at_ms: earlier if at_ms < after.at_ms else after)
-    assert time not in guest.get(path).html
-    monkeypatch.setattr(snapshots, "past", lambda at_ms: before if at_ms < after.at_ms else after)
-    assert time in guest.get(path).html
+    path = f"/console/journey/{article['id']}"
+    time_markup = "<b>a-reader</b> <time"
+    # If even the oldest snapshot has the commit, the time is unknown.
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: after_commit)
+    assert time_markup not in guest.get(path).html
+    # If a minute lies between the two snapshots, the time is too uncertain to be shown.
+    minute_earlier = replace(before_commit, at_ms=before_commit.at_ms - 60_000)
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: minute_earlier if at_ms < after_commit.at_ms else after_commit)
+    assert time_markup not in guest.get(path).html
+    # If the two snapshots are adjacent, the time is shown.
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: before_commit if at_ms < after_commit.at_ms else after_commit)
+    assert time_markup in guest.get(path).html
     # A time that was found once is cached.
     monkeypatch.setattr(snapshots, "past", lambda at_ms: None)
-    assert time in guest.get(path).html
+    assert time_markup in guest.get(path).html
 
 
 def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any, guest: Visitor, services: BoardServices) -> None:
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     path = f"/console/journey/{article['id']}"
+    # Get the page three times: with the event in the outbox, then in the log, and then consumed by the group.
     services.unsent = 3
-    waiting = guest.get(path)
+    unsent_page = guest.get(path)
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
-    behind = guest.get(path)
+    unread_page = guest.get(path)
     log.commit("a-reader", "article-topic", offset + 1)
-    read = guest.get(path)
-    assert f"article-topic·0 @{offset}" in behind.text and "다시 돌아오면" not in read.text  # Korean: "when it returns"
+    read_page = guest.get(path)
+    assert f"article-topic·0 @{offset}" in unread_page.text and "다시 돌아오면" not in read_page.text  # Korean: "when it returns"
     # Korean: "the group has no consumer", "has read it"
-    assert "그룹에는 읽는 컨슈머가 없습니다" in behind.text and "읽었습니다" not in behind.text
-    assert "읽었습니다" in read.text
-    assert f"@{offset}" not in waiting.text
+    assert "그룹에는 읽는 컨슈머가 없습니다" in unread_page.text and "읽었습니다" not in unread_page.text
+    assert "읽었습니다" in read_page.text
+    assert f"@{offset}" not in unsent_page.text
 
 
 @pytest.mark.parametrize(
-    ("age", "event_age", "is_sent", "expected"),
+    ("post_age", "event_age", "is_sent", "expected"),
     [
         # Ages are in hours. The texts mean "waits in the outbox until the broker acknowledges" and "not looked up in the log".
         (1, 1, False, "브로커가 받았다고 답할 때까지 아웃박스에서 기다립니다"),
         (1, 1, True, "로그에서 찾지 않았습니다"),
-        # The outbox has forgotten the post, and a like of today waits.
+        # The post is so old that its own event has left the outbox. The unsent event is a later one, such as a like.
         (48, 0, False, "로그에서 찾지 않았습니다"),
     ],
+    ids=["event unsent", "event sent", "only a later event unsent"],
 )
 @pytest.mark.full
 def test_journey_explains_why_a_posts_record_is_not_found(
-    age: int, event_age: int, is_sent: bool, expected: str, log: Any, guest: Visitor, services: BoardServices
+    post_age: int, event_age: int, is_sent: bool, expected: str, log: Any, guest: Visitor, services: BoardServices
 ) -> None:
-    written, event = (datetime.now(UTC) - timedelta(hours=hours) for hours in (age, event_age))
-    services.events = [{"created_at": format_time(event), "sent_at": format_time(event) if is_sent else None}]
-    # No other test writes about it.
-    assert expected in guest.get(f"/console/journey/{services.article(at=written, id='555')['id']}").text
+    post_time, event_time = (datetime.now(UTC) - timedelta(hours=hours) for hours in (post_age, event_age))
+    services.events = [{"created_at": format_time(event_time), "sent_at": format_time(event_time) if is_sent else None}]
+    # No test writes a record for post 555, so the shared log has none.
+    assert expected in guest.get(f"/console/journey/{services.article(at=post_time, id='555')['id']}").text
 
 
 def test_journey_says_when_the_records_partition_has_no_leader(
@@ -291,6 +304,7 @@ def test_outbox_page_shows_unsent_events_and_unavailable_services(log: Any, gues
 
 
 def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, guest: Visitor) -> None:
+    # Record in web's database that the Kafka log was lost, as after a topic was recreated.
     position_table.notice(position_table.standing(), Fault.LOST_LOG, "evidence")
     page = guest.get("/console/outbox").text
     # Korean: "does not match the database", "all were sent"
@@ -329,6 +343,7 @@ def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(overri
         page = guest.get(f"/console{path}")
         assert page.status == 200 and page.html.count('scope="row"') <= 100, path
         assert len(gzip.compress(page.html.encode())) <= 10_000, path
+    # The last page was that of the group "all". It lists only the 100 partitions with the largest lag.
     assert "large·999" in page.text and "large·899" not in page.text
     assert guest.get("/console/groups?group=GROUP-1").html.count('scope="row"') == 10
 
@@ -336,6 +351,7 @@ def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(overri
 @pytest.mark.parametrize("path", ["?topic=", "/topics?topic=", "/groups?group="])
 @pytest.mark.full
 def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log: Any, guest: Visitor) -> None:
+    # The filter is `"><em>`, which must be escaped. The form must keep `at`, the time of the snapshot.
     page = guest.get(f"/console{path}%22%3E%3Cem%3E&at=-1000")
     # Korean: "no name matches"
     assert "일치하는 이름이 없습니다" in page.text and 'name="at"' in page.html and "<em>" not in page.html
@@ -408,8 +424,10 @@ def test_dead_letter_stays_listed_when_its_replay_fails(
     page = staff.post(letter, "/console/dead-letters", action="replay")
     assert page.status == 409 and "the effect failed: ValueError()" in page.text and letter in page.html
     services.down = {"read-view"}
-    silent = staff.post(letter, "/console/dead-letters", action="replay")
-    assert silent.status == 503 and "다시 실패해서" not in silent.text and letter in silent.html  # Korean: "failed again"
+    outage_page = staff.post(letter, "/console/dead-letters", action="replay")
+    assert (
+        outage_page.status == 503 and "다시 실패해서" not in outage_page.text and letter in outage_page.html
+    )  # Korean: "failed again"
     assert Decision.objects.count() == 0
     staff.post(letter, "/console/dead-letters", action="drop")
     assert letter not in staff.get("/console/dead-letters").html
@@ -435,13 +453,14 @@ def test_older_dead_letters_appear_when_newer_ones_are_resolved(
     letter: str, log: Any, join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "LETTERS_MAX", 1)
-    staff, offset = join("cheolsu", is_staff=True), int(letter.rpartition("/")[2])
-    newer = log.write("article-topic.read-view.dlt", b"{}", "100")
-    before = dead_letters.counts(snapshots.shown(HttpRequest()).cluster)["read-view"]
-    assert f"dlt/0/{newer}" in staff.get("/console/dead-letters").html
-    staff.post(f"/console/dead-letters/article-topic.read-view.dlt/0/{newer}", "/console/dead-letters", action="drop")
-    assert f"dlt/0/{offset}" in staff.get("/console/dead-letters").html
-    assert dead_letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": before - 1}
+    staff = join("cheolsu", is_staff=True)
+    older_offset = int(letter.rpartition("/")[2])
+    newer_offset = log.write("article-topic.read-view.dlt", b"{}", "100")
+    count_before = dead_letters.counts(snapshots.shown(HttpRequest()).cluster)["read-view"]
+    assert f"dlt/0/{newer_offset}" in staff.get("/console/dead-letters").html
+    staff.post(f"/console/dead-letters/article-topic.read-view.dlt/0/{newer_offset}", "/console/dead-letters", action="drop")
+    assert f"dlt/0/{older_offset}" in staff.get("/console/dead-letters").html
+    assert dead_letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": count_before - 1}
 
 
 @pytest.mark.full
@@ -481,6 +500,7 @@ def test_only_staff_can_read_a_console_that_is_not_public(
 def test_a_console_that_is_open_to_this_machine_is_closed_under_other_names(
     host: str, status: int, log: Any, settings: Any, guest: Visitor
 ) -> None:
+    """CONSOLE_IS_LOCAL opens the console only under a loopback host name. Any other name redirects to the login (302)."""
     settings.CONSOLE_IS_LOCAL, settings.ALLOWED_HOSTS = True, ["*"]
     assert guest.client.get("/console/groups", headers={"Host": host}).status_code == status
 
@@ -506,27 +526,29 @@ def test_post_links_to_its_record_only_if_the_console_is_public(
 
 
 def test_unreachable_broker_gives_no_result_instead_of_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One broker accepts connections but never answers, and the other refuses them."""
+    """Broker 1 accepts connections but never answers, broker 2 refuses them, and broker 3 is not in the cluster."""
     monkeypatch.setattr(brokers, "TIMEOUT_SECONDS", 0.1)
-    silent = socket.create_server(("127.0.0.1", 0))
-    ports = {1: silent.getsockname()[1], 2: 1}
+    silent_server = socket.create_server(("127.0.0.1", 0))
+    ports = {1: silent_server.getsockname()[1], 2: 1}
     cluster = Cluster(
         brokers={broker_id: Broker(broker_id, "127.0.0.1", port, fenced=False) for broker_id, port in ports.items()}
     )
 
-    asked = [(node_id, lambda connection: topic_settings(connection, "a")) for node_id in (1, 2, 3)]
-    assert brokers.ask_each(cluster, asked) == [None, None, None]
-    assert brokers.ask_leader(cluster, Partition("a", 0, None, 0, (1,), ()), asked[0][1]) is None
-    silent.close()
+    # Each query is a broker's id, and a function that sends a request over the connection to it.
+    queries = [(node_id, lambda connection: topic_settings(connection, "a")) for node_id in (1, 2, 3)]
+    assert brokers.ask_each(cluster, queries) == [None, None, None]
+    assert brokers.ask_leader(cluster, Partition("a", 0, None, 0, (1,), ()), queries[0][1]) is None
+    silent_server.close()
 
 
 def test_broker_that_hung_in_the_last_snapshot_is_not_queried() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        cluster = Cluster(brokers={1: Broker(1, *silent.getsockname(), fenced=False, hangs=True)})
+    with socket.create_server(("127.0.0.1", 0)) as silent_server:
+        cluster = Cluster(brokers={1: Broker(1, *silent_server.getsockname(), fenced=False, hangs=True)})
         assert brokers.ask_each(cluster, [(1, lambda connection: topic_settings(connection, "a"))]) == [None]
-        silent.setblocking(False)
+        # No connection is waiting, so the broker was not contacted.
+        silent_server.setblocking(False)
         with pytest.raises(BlockingIOError):
-            silent.accept()
+            silent_server.accept()
 
 
 def test_controllers_racks_and_moving_replicas_are_shown(override_cluster: Override, guest: Visitor) -> None:
@@ -535,6 +557,7 @@ def test_controllers_racks_and_moving_replicas_are_shown(override_cluster: Overr
             broker_id: Broker(broker_id, "host", 9092, fenced=False, answers=True, rack=f"<zone-{broker_id}>")
             for broker_id in (1, 2, 3)
         },
+        # Controller 100 leads (★), and 101 lags (✕). The partition is moving from brokers 1 and 2 to broker 3.
         quorum=Quorum(100, 1, (Voter(1, 70, 0), Voter(100, 70, 0), Voter(101, 20, 50))),
         partitions={("article-topic", 0): Partition("article-topic", 0, 1, 0, (3, 1, 2), (1, 2), adding=(3,), removing=(1, 2))},
     )

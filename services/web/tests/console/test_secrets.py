@@ -34,6 +34,7 @@ def with_data(event: Envelope, **data: Any) -> Envelope:
 
 
 def secrets_in(page: Any) -> set[str]:
+    """Return the secrets that appear anywhere in the page's HTML."""
     return set(SECRET.findall(page.html))
 
 
@@ -42,7 +43,7 @@ class Story:
 
     def __init__(self, services: BoardServices, log: Any) -> None:
         self.services, self.log = services, log
-        self.row = services.article(title=secret(), content=secret())
+        self.row = services.article(title=secret(), content=secret())  # The post as the fake article service has it.
         self.history = History(self.row["id"])
         self.tell(with_data(self.history.create(), title=self.row["title"], content=self.row["content"]))
 
@@ -55,6 +56,7 @@ class Story:
         return {self.row["title"], self.row["content"]}
 
     def comment(self) -> dict[str, Any]:
+        """Add a comment to the fake service and to the log, and return the service's row."""
         comment = self.services.comment(self.row["id"], content=secret())
         self.tell(with_data(self.history.comment(), comment_id=comment["id"], content=comment["content"]))
         return comment
@@ -94,7 +96,7 @@ def test_deleted_post_and_its_comments_are_shown_only_to_staff(
     comment = post.comment()
     del services.now.articles[post.row["id"]]
     assert not newest("article-topic") & post.texts
-    # The comment service still has it.
+    # The comment is withheld because its post is deleted, although the comment service still has it.
     assert comment["content"] not in newest("comment-topic")
     staff = join("cheolsu", is_staff=True)
     assert post.texts <= secrets_in(staff.get("/console/topics/article-topic/0"))
@@ -122,12 +124,13 @@ def test_hidden_post_and_the_reason_are_withheld(
 def test_earlier_version_of_an_edited_text_is_withheld(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
     post = story()
     comment = post.comment()
-    before, content = post.texts, comment["content"]
+    old_texts, old_comment = post.texts, comment["content"]
     post.row |= {"content": secret()}
     post.tell(with_data(post.history.update(), title=post.row["title"], content=post.row["content"]))
     comment["content"] = secret()
-    assert newest("article-topic") & {*before, *post.texts} == post.texts
-    assert not newest("comment-topic") & {content}
+    # Of the old and the new texts, only the present ones are shown.
+    assert newest("article-topic") & {*old_texts, *post.texts} == post.texts
+    assert not newest("comment-topic") & {old_comment}
 
 
 def test_deleted_comment_is_withheld(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
@@ -155,26 +158,28 @@ def test_hidden_comment_is_shown_only_to_staff(
 def test_records_that_are_not_board_events_are_shown_only_to_staff(
     log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]
 ) -> None:
-    """Anything may be in keys, headers and values."""
-    written = [secret() for _ in range(9)]
-    event = History("100").create(title=written[0])
-    other = json.dumps({"type": written[1], "data": written[2]}).encode()
+    """Private data may be in any part of a foreign record, so nine secrets are spread over keys, headers and values."""
+    texts = [secret() for _ in range(9)]
+    event = History("100").create(title=texts[0])
+    foreign_json = json.dumps({"type": texts[1], "data": texts[2]}).encode()
     for topic in ("article-topic", "article-topic.read-view.dlt", "read_view-jobs"):
-        log.write(topic, other, written[3], trace=written[4], **{written[5]: "1"})
-        log.write(topic, written[6].encode(), "100")
-        log.write(topic, f"\0{written[7]}".encode(), "100")
+        # The arguments are topic, value, key and headers. The values are JSON that is no event, plain text, and binary data.
+        log.write(topic, foreign_json, texts[3], trace=texts[4], **{texts[5]: "1"})
+        log.write(topic, texts[6].encode(), "100")
+        log.write(topic, f"\0{texts[7]}".encode(), "100")
         # A valid event, but with a key that is not its post's id.
-        log.write(topic, event, written[8])
-        assert newest(topic) & set(written) == set()
+        log.write(topic, event, texts[8])
+        assert newest(topic) & set(texts) == set()
     staff = join("cheolsu", is_staff=True)
-    # Bytes that are no text are shown as numbers.
-    assert secrets_in(staff.get("/console/topics/read_view-jobs/0")) == set(written) - {written[7]}
+    # Staff see every secret except the one in the binary value, whose bytes are shown as numbers.
+    assert secrets_in(staff.get("/console/topics/read_view-jobs/0")) == set(texts) - {texts[7]}
 
 
 def test_account_names_and_the_ids_of_likers_are_withheld(
     story: Callable[[], Story], log: Any, newest: Callable[[str], set[str]], guest: Any
 ) -> None:
     name = secret()
+    # `joined` builds the event of a sign-up.
     log.write("user-topic", joined("77", name))
     assert newest("user-topic") == set()
     post = story()

@@ -3,6 +3,8 @@
 The sampler is the worker's thread that polls the Kafka cluster for the console's pages. In Valkey, the stream `kept` has the
 snapshots, the key `wanted` says that a page is asking, and `working` that the sampler is active. Stored data and messages call a
 snapshot a "look".
+
+`server` is a real Valkey server. `next_snapshot(previous, time in ms, cluster)` builds a snapshot.
 """
 
 import threading
@@ -26,9 +28,9 @@ from tinykraft_cluster.values import Broker, Cluster
 from waiting import TIMEOUT_SECONDS, wait_until
 
 
-def cluster(end: int = 0) -> Cluster:
+def cluster(number: int = 0) -> Cluster:
     """Return a cluster whose id is this number, so that tests can tell snapshots apart."""
-    return Cluster(str(end), {1: Broker(1, "localhost", 1, fenced=False, answers=True)})
+    return Cluster(str(number), {1: Broker(1, "localhost", 1, fenced=False, answers=True)})
 
 
 def ask(query: str = "") -> Snapshot:
@@ -42,16 +44,16 @@ def client(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch)
     # A busy machine may need long for the first snapshot.
     monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 2 * TIMEOUT_SECONDS)
     monkeypatch.setattr(snapshot_store, "WAIT_MS", int(1000 * TIMEOUT_SECONDS))
-    with snapshot_store.connect(server.url) as found:
-        monkeypatch.setattr(snapshots, "_valkey", lambda url: found)
-        found.flushall()
-        yield found
+    with snapshot_store.connect(server.url) as valkey:
+        monkeypatch.setattr(snapshots, "_valkey", lambda url: valkey)
+        valkey.flushall()
+        yield valkey
 
 
 class FakeWatch:
     """A fake cluster watcher that returns a different snapshot each time, or does not answer."""
 
-    looks = 0
+    looks = 0  # The number of full snapshots so far.
     answers = True
 
     def __init__(self, bootstrap_servers: str, security: object) -> None:
@@ -66,6 +68,7 @@ class FakeWatch:
         """Nothing is open."""
 
     async def overview(self) -> Cluster:
+        """Return the cheap summary that the sampler polls while it is idle."""
         return cluster()
 
     async def snapshot(self) -> Cluster:
@@ -77,6 +80,7 @@ class FakeWatch:
 
 @pytest.fixture
 def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Run the sampler in a thread, against the fake watcher."""
     monkeypatch.setattr(sampler, "Watch", FakeWatch)
     monkeypatch.setattr(sampler, "IDLE_SECONDS", 0.05)
     monkeypatch.setattr(FakeWatch, "looks", 0)
@@ -93,17 +97,18 @@ def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 @pytest.mark.usefixtures("sampling")
 @pytest.mark.full
 def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
-    with client.pubsub() as news:
-        news.subscribe(CLUSTER_CHANNEL)
+    with client.pubsub() as subscription:
+        subscription.subscribe(CLUSTER_CHANNEL)
         # The sampler has published which brokers are up, but has taken no full snapshot.
-        wait_until(lambda: (news.get_message() or {}).get("type") == "message", "news")
+        wait_until(lambda: (subscription.get_message() or {}).get("type") == "message", "news")
     assert FakeWatch.looks == 0
     assert ask().cluster.brokers == cluster().brokers
     wait_until(lambda: FakeWatch.looks > 2, "more snapshots")
+    # When no page asks any more, the sampler becomes idle. The next page must get a new snapshot, not the last stored one.
     client.delete(f"{snapshot_store.PREFIX}wanted")
     wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "the sampler to become idle")
-    looked = FakeWatch.looks
-    assert int(ask().cluster.cluster_id) > looked
+    snapshot_count = FakeWatch.looks
+    assert int(ask().cluster.cluster_id) > snapshot_count
 
 
 @pytest.mark.full
@@ -112,22 +117,31 @@ def test_last_snapshot_is_served_when_no_broker_answers() -> None:
     assert ask().is_current
     FakeWatch.answers = False
     wait_until(lambda: not ask().cluster.alive, "a snapshot in which no broker answers")
-    found = ask()
-    assert not found.is_current and found.cluster.brokers[1].host == "localhost"
+    snapshot = ask()
+    assert not snapshot.is_current and snapshot.cluster.brokers[1].host == "localhost"
 
 
 def test_earlier_snapshot_is_found_by_its_time(client: Redis) -> None:
-    started = int(time.time() * 1000) - 100_000
+    first_ms = int(time.time() * 1000) - 100_000
+    # Store the snapshots 0, 1 and 2, ten seconds apart. A stream entry's id is its time.
     for number in range(3):
         client.xadd(
             f"{snapshot_store.PREFIX}kept",
-            {"look": encode(next_snapshot(None, started + number, cluster(number)))},
-            id=f"{started + number * 10_000}",
+            {"look": encode(next_snapshot(None, first_ms + number, cluster(number)))},
+            id=f"{first_ms + number * 10_000}",
         )
-    assert [ask(f"?at={started + at}").cluster.cluster_id for at in (-5, 0, 9_999, 10_000, 99_999)] == ["0", "0", "0", "1", "2"]
-    assert [ask(f"?at={started + at}").at_ms - started for at in (-5, 10_500)] == [0, 10_500]
-    assert ask(f"?at={started + 10**9}").at_ms <= time.time() * 1000
-    assert ask(f"?at=-{'9' * 14}").at_ms == started
+    # A time selects the last snapshot until then, or else the oldest one.
+    assert [ask(f"?at={first_ms + delay_ms}").cluster.cluster_id for delay_ms in (-5, 0, 9_999, 10_000, 99_999)] == [
+        "0",
+        "0",
+        "0",
+        "1",
+        "2",
+    ]
+    # The result carries the requested time, limited to the range from the oldest snapshot until now.
+    assert [ask(f"?at={first_ms + delay_ms}").at_ms - first_ms for delay_ms in (-5, 10_500)] == [0, 10_500]
+    assert ask(f"?at={first_ms + 10**9}").at_ms <= time.time() * 1000
+    assert ask(f"?at=-{'9' * 14}").at_ms == first_ms
     assert ask("?at=-3000").at_ms == pytest.approx(time.time() * 1000 - 3000, abs=60_000)
 
 

@@ -11,6 +11,10 @@ shows commands to type instead. `looked(*ids)` sets which brokers are alive.
 `guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. Pages are in Korean
 by default. A drill's texts have `.ko` and `.en`: `why` explains the expected result, `otherwise` any other, and `single` a run
 with one replica.
+
+`control.fail(problem)` makes a run fail, and `control.offered` lists the drills that this site can run. The fixture `reading`
+sets who may read the site and each board (forum section). `./board` is the command-line tool, and "this board" means the whole
+site. In a page's text, "article -topic ·0" is the map's row for partition 0 of article-topic.
 """
 
 import re
@@ -28,7 +32,8 @@ from .conftest import ControlPort
 __all__ = ["reading"]
 LEADER_DIES = DRILLS["leader-dies"]
 PUBLISHED = "127.0.0.1:7001,127.0.0.1:7005,127.0.0.1:7003"  # The brokers' addresses under Docker Compose.
-STOPS, HARDLY_STOPS, LOSES = "0", "1", "2"  # The indexes of lesson 12's answers.
+# The indexes of lesson 12's answers about what happens when the leader dies. `control.end` takes them as integers.
+STOPS, HARDLY_STOPS, LOSES = "0", "1", "2"
 
 
 def predict_and_start(visitor: Any, answer: str = HARDLY_STOPS, **fields: str) -> Any:
@@ -47,8 +52,8 @@ def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -
     assert "0/19" in page.text and page.text.count("아직") == 19  # Korean: "not yet"
     for lesson in LESSONS:
         assert f'href="/learn/{lesson.number}"' in page.html and lesson.sentence.ko in page.text
-        found = guest.get(f"/learn/{lesson.number}")
-        assert found.status == 200 and DRILLS[lesson.drill].question.ko in found.text
+        lesson_page = guest.get(f"/learn/{lesson.number}")
+        assert lesson_page.status == 200 and DRILLS[lesson.drill].question.ko in lesson_page.text
     assert guest.get("/learn/20").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
 
 
@@ -71,33 +76,44 @@ def test_first_visitor_predicts_signs_up_runs_the_drill_and_sees_the_explanation
     assert predict_and_start(guest).location == "/learn/12#run"
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "minji"}]
     # While the drill runs, the page shows its steps and refreshes itself, but has no explanation yet.
-    running = guest.get("/learn/12")
-    assert "브로커 2를 끕니다" in running.text and LEADER_DIES.why.ko not in running.text  # Korean: "broker 2 is killed"
-    assert "url=/learn/12?seen=" in running.html and "data-follow" in running.html
+    running_page = guest.get("/learn/12")
+    assert (
+        "브로커 2를 끕니다" in running_page.text and LEADER_DIES.why.ko not in running_page.text
+    )  # Korean: "broker 2 is killed"
+    # `data-follow` makes the page's script poll the run. The URL is for a refresh without JavaScript.
+    assert "url=/learn/12?seen=" in running_page.html and "data-follow" in running_page.html
+    # The result has the verdict, the measurements, the explanation, and the drill's source (its function `changes_without`).
     control.end(1, holds=True, taken=128, refused=0, silence_seconds=0.3)
-    seen = guest.get("/learn/12")
+    result_page = guest.get("/learn/12")
     # Korean: "as you expected", "128 accepted", "longest delay"
-    assert "예상과 같았습니다" in seen.text and "저장 128개" in seen.text and "최대 전달 지연 0.3초" in seen.text
-    assert LEADER_DIES.why.ko in seen.text and "changes_without" in seen.text and "data-follow" not in seen.html
+    assert (
+        "예상과 같았습니다" in result_page.text
+        and "저장 128개" in result_page.text
+        and "최대 전달 지연 0.3초" in result_page.text
+    )
+    assert (
+        LEADER_DIES.why.ko in result_page.text and "changes_without" in result_page.text and "data-follow" not in result_page.html
+    )
     assert "예상과 같음" in guest.get("/learn").text and "1/19" in guest.get("/learn").text  # Korean: "as expected"
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("language", "listed", "cleaned"),
+    ("language", "results", "clean_up_note"),
     [
         ("ko", ["이전 리더는 브로커 2", "새 리더는 브로커 3", "유실 0개"], "뒷정리로 지운 실습용 글 7개"),
         ("en", ["old leader: broker 2", "new leader: broker 3", "0 lost"], "practice posts deleted to clean up: 7"),
     ],
 )
 def test_results_follow_the_drills_order_and_exclude_the_clean_up(
-    join: Any, control: ControlPort, language: str, listed: list[str], cleaned: str
+    join: Any, control: ControlPort, language: str, results: list[str], clean_up_note: str
 ) -> None:
     staff = join("minji", is_staff=True, language=language)
     predict_and_start(staff)
     control.end(1, holds=True, old_leader=2, new_leader=3, lost=0, deleted_posts=7)
-    measured, _, below = staff.get("/learn/12").html.partition('<ul class="measured">')[2].partition("</ul>")
-    assert re.findall("<li>(.*)</li>", measured) == listed and cleaned in below
+    _, _, from_the_list = staff.get("/learn/12").html.partition('<ul class="measured">')
+    list_html, _, after_the_list = from_the_list.partition("</ul>")
+    assert re.findall("<li>(.*)</li>", list_html) == results and clean_up_note in after_the_list
 
 
 def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: ControlPort) -> None:
@@ -130,7 +146,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
     predict_and_start(staff, HARDLY_STOPS)
     control.end(1, holds=True, taken=128)
     assert "복제본이 하나일 때는?" in staff.get("/learn/12").text  # Korean: "and with one replica?"
-    # The prediction would be right, and then wrong, if this run counted.
+    # With one replica, neither a right nor a wrong prediction is graded, and the grade of the first run stays.
     for answer in (HARDLY_STOPS, STOPS):
         predict_and_start(staff, answer, replicas="1")
         assert control.orders[-1]["replicas"] == 1
@@ -144,6 +160,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text
         assert LEADER_DIES.otherwise.ko not in page.text
         assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text  # Korean: "as expected"
+    # A later run with three replicas is graded again.
     predict_and_start(staff, STOPS)
     control.end(1, holds=True)
     # Korean: "not as you expected"
@@ -157,7 +174,7 @@ def test_prediction_cannot_be_changed_once_the_run_has_started(join: Any, contro
     predict_and_start(staff, HARDLY_STOPS)
     control.end(1, holds=True)
     assert "예상과 달랐습니다" in staff.get("/learn/12").text and len(control.orders) == 1  # Korean: "not as you expected"
-    # The next run replaces the report; the result stays.
+    # The supervisor keeps only its latest run, but a result that the visitor has seen is still shown.
     control.begin("acks", "jun")
     assert "예상과 달랐습니다" in staff.get("/learn/12").text
 
@@ -165,13 +182,14 @@ def test_prediction_cannot_be_changed_once_the_run_has_started(join: Any, contro
 def test_run_is_graded_although_the_start_request_timed_out(
     join: Any, control: ControlPort, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    staff, start = join("minji", is_staff=True), module.start
+    staff = join("minji", is_staff=True)
+    start = module.start
 
-    def late(*order: Any) -> None:
+    def start_and_time_out(*order: Any) -> None:
         start(*order)
         raise Unavailable("no answer within 2.5 s")
 
-    monkeypatch.setattr(module, "start", late)
+    monkeypatch.setattr(module, "start", start_and_time_out)
     assert predict_and_start(staff).location == "/learn/12#run"
     control.end(1, holds=True)
     assert "예상과 같았습니다" in staff.get("/learn/12").text  # Korean: "as you expected"
@@ -234,21 +252,22 @@ def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("way", "proxies"),
+    ("request_meta", "proxies"),
     [
         ({"HTTP_HOST": "testserver"}, []),
         ({"HTTP_X_FORWARDED_FOR": "192.0.2.7"}, []),
         ({"REMOTE_ADDR": "192.0.2.7"}, []),
         ({}, ["127.0.0.1"]),
     ],
+    ids=["other host name", "forwarded", "remote address", "site behind a proxy"],
 )
 def test_remote_visitors_are_told_that_drills_are_for_staff(
-    guest: Any, join: Any, control: ControlPort, settings: Any, way: dict[str, str], proxies: list[str]
+    guest: Any, join: Any, control: ControlPort, settings: Any, request_meta: dict[str, str], proxies: list[str]
 ) -> None:
     member, staff = join("jun_h", language="en"), join("minji", is_staff=True)
     settings.PROXIES = proxies
     for visitor in (guest, member, staff):
-        at_the_machine(visitor).client.defaults.update(way)
+        at_the_machine(visitor).client.defaults.update(request_meta)
     page = guest.get("/learn/12")
     # Korean: "only staff can start drills", "sign up first"
     assert "훈련은 운영진만 시작할 수 있습니다" in page.text and "먼저 가입하기" not in page.text
@@ -257,7 +276,7 @@ def test_remote_visitors_are_told_that_drills_are_for_staff(
     assert predict_and_start(guest).location == predict_and_start(member).location == "/learn/12#run" and control.orders == []
     predict_and_start(staff)
     assert [order["by"] for order in control.orders] == ["minji"]
-    # They may watch, and are not promised a turn.
+    # A remote member may watch the run, but is not told that they can start a drill afterwards.
     page = member.get("/learn/12")
     assert "Started by minji" in page.text and "data-follow" in page.html and "You can press" not in page.text
 
@@ -310,19 +329,20 @@ def test_commands_come_with_their_prerequisites_and_the_published_addresses(gues
     text = guest.get("/learn/12").text
     assert text.index("PATH") < text.index(f"--bootstrap-server {PUBLISHED}")
     assert "9092" not in text and "TimeoutException" not in text
+    # Only a lesson whose commands run a consumer until it times out explains the TimeoutException.
     guest.post("/learn/4", answer="1")
     assert "TimeoutException" in guest.get("/learn/4").text
 
 
 def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> None:
     text = guest.get("/learn/12").text
-    # "article -topic ·0" is the map's row for partition 0 of article-topic, without its markup.
     # Korean: "this page's commands create the topic"
     assert "my-posts 토픽은 이 페이지의 명령으로 만듭니다" in text and "article -topic ·0" not in text
     assert "article -topic ·0" in guest.get("/learn/15").text
 
 
 def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, settings: Any) -> None:
+    """The map is for staff here, so the lesson links to the console, whose error page says how to become staff."""
     settings.COMPOSE_BROKERS, settings.CONSOLE_IS_PUBLIC = PUBLISHED, False
     member = join("jun_h")
     assert '<a href="/console">운영진' in member.get("/learn/12").html  # Korean: "staff"
@@ -374,12 +394,12 @@ def test_map_is_hidden_from_visitors_who_may_not_read_the_console(guest: Any, co
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("site", "board"), [("everybody", "staff"), ("members", "everybody")])
+@pytest.mark.parametrize(("site_audience", "board_audience"), [("everybody", "staff"), ("members", "everybody")])
 def test_staff_take_lessons_while_something_is_private(
-    join: Any, control: ControlPort, reading: Reading, site: str, board: str
+    join: Any, control: ControlPort, reading: Reading, site_audience: str, board_audience: str
 ) -> None:
     staff = join("olga", is_staff=True)
-    reading.set(site, {1: board})
+    reading.set(site_audience, {1: board_audience})
     assert [staff.get(path).status for path in ("/learn", "/learn/12", "/console/drills")] == [200] * 3
     assert predict_and_start(staff).status == 303
     assert [order["name"] for order in control.orders] == ["leader-dies"]
@@ -390,15 +410,16 @@ def test_only_staff_get_links_to_the_console_while_a_board_is_private(
     join: Any, control: ControlPort, reading: Reading, services: Any
 ) -> None:
     def pages_with_a_link(visitor: Any) -> list[str]:
+        """Return the paths that link to the console. The drills' pages under /console do not count."""
         paths = ("/", "/learn", "/learn/12", "/console/drills")
         return [path for path in paths if re.search(r'href="/console(?!/drills)', visitor.get(path).html)]
 
     member, staff = join("minji"), join("olga", is_staff=True)
-    # The row of a post whose event is still on its way links to the console too.
+    # `hold` stalls the Kafka consumer that builds the lists. The row of a new, pending post then links to the console too.
     services.hold()
-    written = member.post("/b/free/new", board="free", title="Hike", content="At nine")
+    response = member.post("/b/free/new", board="free", title="Hike", content="At nine")
     assert "/console/journey/" in member.get("/").html
-    reading.set(boards={1: "everybody", 2: "staff"}, posts={written.location.removeprefix("/a/"): 1})
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={response.location.removeprefix("/a/"): 1})
     assert "Hike" in member.get("/").html and pages_with_a_link(member) == []
     assert len(pages_with_a_link(staff)) == 4
 

@@ -2,6 +2,9 @@
 
 The console is the part of the site that shows the Kafka cluster. `pages.viewer(request)` connects an open browser page, and
 `pages.wake_up()` makes all pages render again. A message maps the names of a page's parts to their HTML.
+
+Each test defines an async `scenario`, and `play` runs it. A request is a WSGI environ, whose made-up key "reader" names the
+viewer for the fake site. A test calls `__aenter__()` directly where connecting must fail.
 """
 
 import asyncio
@@ -21,8 +24,8 @@ from board_web.live.stream import PAGE_PATH, Streams
 class Site:
     """A fake renderer that holds the pages' present content, and records in `rendered` for whom they were rendered.
 
-    A reader in `refused` gets that status. For a reader in `slow`, it notifies `stuck` and waits for the reader's event. The path
-    /plain has no live parts.
+    `refused` maps readers to the HTTP status that they get. A rendering for a reader in `slow` notifies `stuck`, and then blocks
+    until that reader's event is set. The path /plain has no live parts.
     """
 
     def __init__(self) -> None:
@@ -43,6 +46,7 @@ class Site:
             return self.refused[reader], [], b""
         if environ["PATH_INFO"] != "/plain":
             language, is_staff = environ.get("language", "ko"), environ.get("is_staff", False)
+            # A real view also hands over its live parts by storing them in the environ.
             environ[KEY] = Parts(language, is_staff, dict(self.html), environ.get("may_read_console", True))
         return 200, [], b""
 
@@ -63,9 +67,9 @@ def play(scenario: Callable[[Site, Pages], Awaitable[None]], viewers_max: int = 
     async def run() -> None:
         site = Site()
         pages = Pages(site.render, viewers_max)
-        following = asyncio.create_task(pages.run())
+        rendering_task = asyncio.create_task(pages.run())
         await scenario(site, pages)
-        following.cancel()
+        rendering_task.cancel()
 
     asyncio.run(asyncio.wait_for(run(), 60))
 
@@ -122,7 +126,9 @@ def test_temporary_failure_is_retried_and_a_slow_page_delays_no_other() -> None:
         async with pages.viewer(request("a")) as viewer, pages.viewer(request("b", "/slow")) as slow:
             await next_message(viewer)
             await next_message(slow)
-            site.refused["a"], site.slow["b"] = 503, asyncio.Event()
+            # The page of reader a fails once, and that of reader b hangs. Wait until b's rendering has begun.
+            site.refused["a"] = 503
+            site.slow["b"] = asyncio.Event()
             pages.wake_up()
             async with site.stuck:
                 await site.stuck.wait()
@@ -136,25 +142,26 @@ def test_temporary_failure_is_retried_and_a_slow_page_delays_no_other() -> None:
     play(scenario)
 
 
-@pytest.mark.parametrize("lasts", [True, False])
-def test_viewers_are_disconnected_from_a_page_that_keeps_failing(lasts: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only the duration counts, so many failures within a short time disconnect nobody."""
-    monkeypatch.setattr(module, "TROUBLE_SECONDS", 0 if lasts else 3600)
+@pytest.mark.parametrize("is_lasting", [True, False], ids=["lasting failure", "brief failure"])
+def test_viewers_are_disconnected_only_if_a_failure_lasts(is_lasting: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Rendering fails twice in both cases. Viewers are disconnected only if the failures span TROUBLE_SECONDS."""
+    monkeypatch.setattr(module, "TROUBLE_SECONDS", 0 if is_lasting else 3600)
 
     async def scenario(site: Site, pages: Pages) -> None:
         async with pages.viewer(request("a")) as viewer:
             await next_message(viewer)
-            site.refused["a"], site.slow["a"] = 503, asyncio.Event()
+            site.refused["a"] = 503
+            site.slow["a"] = asyncio.Event()
             site.slow["a"].set()  # Nothing blocks, but `stuck` now signals each rendering.
             for _ in range(2):
                 pages.wake_up()
                 async with site.stuck:
                     await site.stuck.wait()
-            if not lasts:
+            if not is_lasting:
                 site.refused.clear()
                 site.html["map"] = "two"
                 pages.wake_up()
-            assert await next_message(viewer) == (None if lasts else {"map": "two"})
+            assert await next_message(viewer) == (None if is_lasting else {"map": "two"})
 
     play(scenario)
 
@@ -173,25 +180,26 @@ def test_one_client_cannot_use_up_all_live_pages(monkeypatch: pytest.MonkeyPatch
 
 
 def test_rendered_page_has_the_path_and_query_that_the_browser_sent() -> None:
-    asked: list[dict[str, Any]] = []
+    """`Streams` is the ASGI application of the event streams. A browser names its page in the query parameter `of`."""
+    environs: list[dict[str, Any]] = []
 
-    class Asked(Pages):
+    class RecordingPages(Pages):
         def viewer(self, environ: dict[str, Any]) -> Any:
-            asked.append(environ)
+            environs.append(environ)
             raise NoPage(404)
 
-    async def run(of: str) -> None:
+    async def run(page_url: str) -> None:
         async def nothing(*_: Any) -> Any:
-            """No request has a body, and nobody reads the refusal."""
+            """Stand in for every callback that this test does not need, such as ASGI's `receive` and `send`."""
 
-        streams = Streams(nothing, Feed(1), Asked(nothing, 1))
-        scope = {"path": PAGE_PATH, "method": "GET", "query_string": f"of={quote(of, safe='')}".encode(), "headers": []}
-        more = {"server": ("localhost", 80), "client": None, "http_version": "1.1", "scheme": "http"}
-        await streams(scope | more, nothing, nothing)
+        streams = Streams(nothing, Feed(viewers_max=1), RecordingPages(nothing, viewers_max=1))
+        scope = {"path": PAGE_PATH, "method": "GET", "query_string": f"of={quote(page_url, safe='')}".encode(), "headers": []}
+        connection = {"server": ("localhost", 80), "client": None, "http_version": "1.1", "scheme": "http"}
+        await streams(scope | connection, nothing, nothing)
 
     asyncio.run(run("/console/groups/%ED%95%9C%20x?topic=a%26b"))
-    assert asked[0]["PATH_INFO"].encode("latin-1").decode() == "/console/groups/한 x"  # WSGI's encoding of paths.
-    assert asked[0]["QUERY_STRING"] == "topic=a%26b"
+    assert environs[0]["PATH_INFO"].encode("latin-1").decode() == "/console/groups/한 x"  # WSGI's encoding of paths.
+    assert environs[0]["QUERY_STRING"] == "topic=a%26b"
 
 
 def test_viewer_is_rejected_without_access_or_beyond_the_limits(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -203,6 +211,7 @@ def test_viewer_is_rejected_without_access_or_beyond_the_limits(monkeypatch: pyt
             with pytest.raises(NoPage) as refusal:
                 await pages.viewer(request(reader, path)).__aenter__()
             assert refusal.value.status == status
+        # The limits are one distinct page and two viewers. A page's slot is free again when its viewers have left.
         async with pages.viewer(request("a")):
             with pytest.raises(TooMany):
                 await pages.viewer(request("b", "/another")).__aenter__()

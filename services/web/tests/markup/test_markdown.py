@@ -49,7 +49,7 @@ def test_external_image_becomes_a_link_and_a_linked_image_keeps_its_target() -> 
     ]
 
 
-def test_headings_start_below_the_pages_and_skip_no_level() -> None:
+def test_headings_start_at_the_given_level_and_skip_no_level() -> None:
     html = render("# 가\n### 나\n###### 다\n# 라", top_heading=3)
     assert re.findall(r"<(h\d)>", html) == ["h3", "h4", "h5", "h3"]
 
@@ -78,7 +78,8 @@ ATTACKS = [
     "| <script> |\n|---|\n| <img src=x onerror=alert(1)> |",
     "&lt;script&gt;alert(1)&lt;/script&gt;",
 ]
-# The only tags that may appear: plain formatting, and links to http, https or mailto addresses.
+# The only tags that may appear. The first line matches plain formatting tags. The second matches links to http, https or mailto
+# addresses, with an optional title, and links without an address.
 ALLOWED = re.compile(
     r'<(/?(p|strong|em|s|code|blockquote|ul|ol|li|h[2-6]|table|thead|tbody|tr|th|td|a)|br|hr|/?pre|(pre|table) tabindex="0"'
     r'|a href="(https?://|mailto:)[^"<>]*"( title="[^"<>]*")? rel="nofollow noopener ugc"|a rel="nofollow noopener ugc")>'
@@ -87,12 +88,13 @@ ALLOWED = re.compile(
 
 @pytest.mark.parametrize("text", ATTACKS)
 def test_html_and_script_injection_is_escaped(text: str) -> None:
-    """Any remaining markup must match `ALLOWED`."""
+    """After the allowed tags are removed, no tag may be left."""
     assert "<" not in ALLOWED.sub("", render(text)).replace("&lt;", "")
 
 
-# Dates, emoticons, arithmetic, masked names, identifiers, paths, brackets, apostrophes and sums that only look like Markdown.
+# Texts that only look like Markdown. The `*(...)` groups merely arrange them by topic.
 AS_TYPED = [
+    # Korean dates, which look like items of a numbered list.
     *(
         "2026. 12. 25. 모임",
         "26. 12. 25.(금)",
@@ -103,6 +105,7 @@ AS_TYPED = [
         "2026.12.25.",
         "3. 1절",
     ),
+    # Other numbers, lone marks, hashtags and decorated lines.
     *(
         "2026. 송년회",
         "02) 123-4567",
@@ -119,6 +122,7 @@ AS_TYPED = [
         "- 홍길동 -",
         "* 공지 *",
     ),
+    # Emoticons, arrows and prompts that begin like a list or a quotation.
     *(
         "+ 추가합니다",
         "-_- 그래도 ^_^",
@@ -132,6 +136,7 @@ AS_TYPED = [
         ">> 바로가기",
         ">>> 1 + 1",
     ),
+    # Emoticons that look like emphasis.
     *(
         "^^; ㅠ_ㅠ *^^* >.< -_-;; ~_~",
         "*^^* 좋아요 *^^*",
@@ -142,7 +147,9 @@ AS_TYPED = [
         "(*^_^*)",
         "@_@ +_+ o_O",
     ),
+    # Emoticons with backticks or backslashes, and tildes for ranges or for a friendly tone.
     *("(´∀`) 와 (´∀`)", r"¯\_(ツ)_/¯", r"\(^o^)/", r"\^o^/", "3~5시, 10~20명", "안녕~~ 반가워~~", "안녕~~반가워~~", "~~^^~~"),
+    # Decorative tildes, arithmetic and file patterns.
     *(
         "~~~ 안녕 ~~~",
         "~~~~~~~~\n끝",
@@ -154,6 +161,7 @@ AS_TYPED = [
         "x**2 + y**2",
         "*.txt, *.py",
     ),
+    # Names and numbers that are masked with stars, and other stars and underscores.
     *(
         "홍*동, 김*수",
         "김**님과 이**님",
@@ -165,7 +173,9 @@ AS_TYPED = [
         "f(*args, **kwargs)",
         "**/*.py 와 **/*.js",
     ),
+    # Identifiers, and stars that mark form fields.
     *("snake_case_name", "__init__.py와 __main__", "_private", "__consumer_offsets와 __cluster_metadata", "*필수\n*선택"),
+    # Backslashes in Windows paths, as the sign of the Korean won, and in regular expressions.
     *(
         r"C:\Users\kim\_backup\*.txt",
         r"\\server\share\_a\#1",
@@ -175,6 +185,7 @@ AS_TYPED = [
         r"\1,000",
         r"\d+\.\d+",
     ),
+    # Angle brackets, HTML entities, and lines that look like the underline of a heading.
     *(
         "<제목>",
         "<b>굵게</b>",
@@ -185,6 +196,7 @@ AS_TYPED = [
         "가\n-",
         "가\n나\n=====",
     ),
+    # Square brackets that are no links, and a bar that is no table.
     *(
         "[공지]: 내일",
         "[공지]: 내일 (휴무)",
@@ -195,10 +207,15 @@ AS_TYPED = [
         "[문서](README.md)",
         "a | b",
     ),
+    # Dotted names that are no URLs, unusual spaces, and an unclosed code fence.
     *("settings.py와 java.io, ASP.NET", "java.net.URL", "git@github.com:a/b", "가\u00a0나\u3000다", "```안녕"),
+    # Emoji sequences, decomposed Hangul, and a link with a forbidden scheme.
     *("👨‍👩‍👧‍👦 👍🏽 🇰🇷 *️⃣ 1️⃣ *️⃣", unicodedata.normalize("NFD", "한글"), "[x](javascript:alert(1))"),
+    # Backticks in place of apostrophes.
     *("I`m ok, it`s fine", "we`re in, DON`T go", "`95년과 `96년", "`26. 12. 25.~`27. 1. 3.", "`98학번\n`02학번"),
+    # More such backticks, a file name, emoticons and decorated lines.
     *("영화 `기생충'과 `괴물'을", "`96년 I`m", "_최종_.hwp", "- . - 졸려", "- _ - 그래", "> 공지 <", "# 맛집 # 서울"),
+    # Sums of money, whose operators look like bullets.
     *("+ 10,000원\n- 3,000원", "수입 50,000\n- 20,000\n- 5,000\n= 25,000", "5,000원\n* 3명\n= 15,000원"),
 ]
 
@@ -221,12 +238,14 @@ def compact(text: str) -> str:
 @pytest.mark.parametrize(
     ("text", "html"),
     [
+        # Indented prose is a paragraph, and only indented code is a code block. Unusual white space is normalized.
         ("\t첫 문단입니다.\r\n\r\n\tSecond one", "<p>첫 문단입니다.</p><p>Second one</p>"),
         ("    Kafka(카프카)는 좋다\n\n    It is good.", "<p>Kafka(카프카)는 좋다</p><p>It is good.</p>"),
         ("\u3000들여 쓴 글\n\n\u00a0\u00a0\u00a0\u00a0둘", "<p>들여 쓴 글</p><p>둘</p>"),
         ("\ufeff# 가\v나\u2028다", "<h2>가</h2><p>나<br>다</p>"),
         ('    print("안녕")', '<pre><code>print("안녕")</code></pre>'),
         ("\tx = a[0]", "<pre><code>x = a[0]</code></pre>"),
+        # Marks that are meant as Markdown: emphasis, code fences, quotations, escapes and underlined headings.
         ("__bold__ __굵게__ x.__a__ __about__.py", "<p><strong>bold</strong> <strong>굵게</strong> x.__a__ __about__.py</p>"),
         ("```python\n>_< __a__ \\\\\n```", "<pre><code>&gt;_&lt; __a__ \\\\</code></pre>"),
         ("```첫 줄\n둘\n```", "<pre><code>첫 줄둘</code></pre>"),
@@ -242,6 +261,7 @@ def compact(text: str) -> str:
         ),
         ("**--all** 이것은**중요**합니다", "<p><strong>--all</strong> 이것은<strong>중요</strong>합니다</p>"),
         ("제목\n====\n오늘 모임\n---", "<h2>제목</h2><p>오늘 모임</p><hr>"),
+        # Code spans beside backticks that stand for apostrophes.
         ("`list`s `26` `10개`와 `'a'`", "<p><code>list</code>s <code>26</code> <code>10개</code>와 <code>'a'</code></p>"),
         ("I`m `a`, `95년 `b` `f'(x)`", "<p>I`m <code>a</code>, `95년 <code>b</code> <code>f'(x)</code></p>"),
         ("``a`s`` `- `는", "<p><code>a`s</code> <code>- </code>는</p>"),
@@ -249,19 +269,23 @@ def compact(text: str) -> str:
         ("\\`95년", "<p>`95년</p>"),
         ("`foo('a',\n'b')` 와 `x`", "<p><code>foo('a', 'b')</code> 와 <code>x</code></p>"),
         ("`64KB`x2 와 `b`", "<p><code>64KB</code>x2 와 <code>b</code></p>"),
+        # Headings that contain #.
         ("# 셸의 주석 # 기호", "<h2>셸의 주석 # 기호</h2>"),
         ("# C# 과 F# 비교 #\n- 5명\n- 3명", "<h2>C# 과 F# 비교</h2><ul><li>5명</li><li>3명</li></ul>"),
+        # Lists keep the numbers that were typed.
         ("1. 가\n1) 나", '<ol><li>가</li></ol><ol class="parenthesis"><li>나</li></ol>'),
         ("1. 가\n1. 나", "<ol><li>가</li><li>나</li></ol>"),
         ("1. 5명\n2. 10명\n7. 끝", '<ol><li>5명</li><li>10명</li><li value="7">끝</li></ol>'),
         ("1. 가\n\n2026. 12. 25.", "<ol><li>가</li></ol><p>2026. 12. 25.</p>"),
         ("- 2026. 12. 25.\n  + 가", "<ul><li>2026. 12. 25.<ul><li>가</li></ul></li></ul>"),
         ("+ 가\n+ 나", "<ul><li>가</li><li>나</li></ul>"),
+        # An emoticon ends a quotation, and a row with too many cells ends a table.
         ("> 가\n>\n>> 나\n>_< 답", "<blockquote><p>가</p><blockquote><p>나</p></blockquote></blockquote><p>&gt;_&lt; 답</p>"),
         (
             "a|b\n-|-\n1|2\n3|4|5",
             "<table><thead><tr><th>a</th><th>b</th></tr></thead><tbody><tr><td>1</td><td>2</td></tr></tbody></table><p>3|4|5</p>",
         ),
+        # Links. A link definition that nothing refers to stays visible.
         ("[글][1]\n\n[1]: https://a.kr", '<p><a href="https://a.kr">글</a></p>'),
         ("[출처]: https://a.kr", '<p>[출처]: <a href="https://a.kr">https://a.kr</a></p>'),
         ("[지도](example.com/map) [글](/a/1)", '<p><a href="https://example.com/map">지도</a> <a href="/a/1">글</a></p>'),
@@ -271,6 +295,7 @@ def compact(text: str) -> str:
             '<p><a href="https://a.kr">https://a.kr</a> <strong><a href="https://www.a.kr">www.a.kr</a></strong></p>',
         ),
         ("kim_a@a.co.kr로", '<p><a href="mailto:kim_a@a.co.kr">kim_a@a.co.kr</a>로</p>'),
+        # Right-to-left text gets its direction, and the override character U+202E is removed.
         ("- مرحبا\n\n가\u202e나", '<ul dir="rtl"><li dir="rtl">مرحبا</li></ul><p dir="ltr">가나</p>'),
     ],
 )
@@ -279,8 +304,9 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
 
 
 @pytest.mark.parametrize(
-    "marked",
+    "braced_text",
     [
+        # Korean words that follow a URL are not part of it.
         *(
             "{https://example.com/docs}에서",
             "{https://example.com}을",
@@ -290,6 +316,7 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
             "{https://example.com/}에서",
             "{https://a.kr/docs}참고하세요",
         ),
+        # Korean words that belong to the path or the query are part of it.
         *(
             "{https://a.kr/wiki/카프카}",
             "{https://a.kr/wiki/고양이}",
@@ -302,6 +329,7 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
             "{https://a.kr/?q=kafka설치}",
             "{https://a.kr/?id=7}로",
         ),
+        # Parentheses and quotation marks.
         *(
             "({https://a.kr/x})에서",
             "{https://a.kr/wiki/A_(b)}를",
@@ -309,6 +337,7 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
             "{https://a.kr/x}(공식)",
             "“{https://a.kr/x}”",
         ),
+        # Punctuation and emoticons.
         *(
             "{https://a.kr/x}.",
             "{https://a.kr/x}.그리고",
@@ -317,21 +346,25 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
             "{https://a.kr/x}ㅋㅋ",
             "{https://a.kr/x}。",
         ),
+        # URLs without a space around them.
         *(
             "주소는{https://a.kr/x}😀",
             "{https://a.kr/x},{https://b.kr}",
             "{https://a.kr/x}와{https://b.kr}",
             "{http://localhost:8000/a}에",
         ),
+        # Markdown characters, Korean host names and capitals within a URL.
         *("{https://a.kr/__init__/_a_?b=1&copy=2#c}", "{https://한글.kr}", "{http://도메인.한국}에", "{HTTPS://A.KR/%EA%B0%80}"),
         *("{https://ko.wikipedia.org/wiki/3·1_운동}", "{https://a.kr/?f=a|b&x=1}", "{https://a.kr/abc/1234}참고하세요"),
+        # URLs without a scheme.
         *("{www.example.com}", "{www.example.com}에서", "{naver.com}에서", "{example.co.kr/map}.", "{youtu.be/a-b_c}"),
     ],
 )
-def test_bare_url_ends_before_trailing_punctuation_and_particles(marked: str) -> None:
+def test_bare_url_ends_before_trailing_punctuation_and_particles(braced_text: str) -> None:
     """Braces mark the part that must become a link. They are removed before rendering."""
-    html = compact(re.sub("[{}]", "", marked))
-    assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{marked}</p>"
+    html = compact(re.sub("[{}]", "", braced_text))
+    # Turn each link back into braces, which must give the original text.
+    assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{braced_text}</p>"
 
 
 def test_a_second_list_begins_at_one_again() -> None:
@@ -353,21 +386,22 @@ def test_excerpt_drops_formatting_marks() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "marked"),
+    ("text", "mentions"),
     [
         ("@mina, **@민지님** 안녕 @hana_k.", ["@mina", "@민지님", "@hana_k."]),
         ("`@mina` [@mina](https://a.kr) https://a.kr/@mina\n\n```\n@mina\n```", []),
         ("\\@mina a@b.kr 민지@example.com @_@ @12", []),
     ],
 )
-def test_mentions_are_marked(text: str, marked: list[str]) -> None:
-    assert re.findall('<span class="mention">(.*?)</span>', render(text)) == marked
+def test_mentions_are_marked(text: str, mentions: list[str]) -> None:
+    assert re.findall('<span class="mention">(.*?)</span>', render(text)) == mentions
 
 
 @pytest.mark.parametrize("alt", ["사진", "Picture"])
-@pytest.mark.parametrize("rest", [f"{'a' * 24}-10x10.jpg)", "aa"], ids=["whole", "cut"])
-def test_excerpt_shows_a_picture_as_its_description_in_brackets(alt: str, rest: str) -> None:
-    assert excerpt(f"@mina 봐요\n\n![{alt}](/pictures/{rest}") == f"@mina 봐요 [{alt}]"
+@pytest.mark.parametrize("file_name", [f"{'a' * 24}-10x10.jpg)", "aa"], ids=["whole", "cut"])
+def test_excerpt_shows_a_picture_as_its_description_in_brackets(alt: str, file_name: str) -> None:
+    """This also holds if the text was cut off within the picture's address. 사진 means "picture"."""
+    assert excerpt(f"@mina 봐요\n\n![{alt}](/pictures/{file_name}") == f"@mina 봐요 [{alt}]"
 
 
 @pytest.mark.parametrize(
@@ -380,6 +414,7 @@ def test_excerpt_shows_a_picture_as_its_description_in_brackets(alt: str, rest: 
     ],
 )
 def test_plain_text_keeps_the_marks_that_mean_something(text: str) -> None:
+    # 1000 is a limit on the length, which these texts do not reach.
     assert as_text(text, 1000) == text
 
 

@@ -16,9 +16,9 @@ from board_web.markup import markdown
 from board_web.memoize import memoized
 from repeats import soak_after
 
-# Without the cache.
+# The renderer without its cache, so that every call does the work.
 render: Any = markdown.render.__wrapped__  # type: ignore[attr-defined]
-# The pieces of Markdown syntax from which random texts are built.
+# The pieces of Markdown syntax from which random texts are built: block marks, inline marks, then links and deep nesting.
 MARKS = [
     *(
         "\n",
@@ -74,31 +74,32 @@ MARKS = [
 @pytest.mark.parametrize("seed", soak_after(1, range(4)))
 def test_no_word_disappears(seed: int) -> None:
     """The words are W0W, W1W and so on. One that became part of a link's address or title counts as present."""
-    draw = random.Random(seed)
+    rng = random.Random(seed)
     for _ in range(150):
-        marks = draw.sample(MARKS, 8)
-        text = "".join(f"W{index}W" if draw.random() < 0.3 else draw.choice(marks) for index in range(40))
+        marks = rng.sample(MARKS, 8)
+        text = "".join(f"W{index}W" if rng.random() < 0.3 else rng.choice(marks) for index in range(40))
         html = render(text)
         assert set(re.findall(r"W\d+W", text)) == set(re.findall(r"W\d+W", unescape(html))), repr(text)
 
 
 def work(text: str) -> int:
-    """Return the number of Python lines that rendering executes, and assert that the HTML's size is bounded."""
-    lines = 0
+    """Return a measure of the work that does not depend on timing: about the number of Python lines that rendering executes."""
+    event_count = 0
 
     def count(*_: Any) -> Any:
-        nonlocal lines
-        lines += 1
+        nonlocal event_count
+        event_count += 1
         return count
 
-    before = sys.gettrace()
+    previous_tracer = sys.gettrace()
     sys.settrace(count)
     try:
         html = render(text)
     finally:
-        sys.settrace(before)
+        sys.settrace(previous_tracer)
+    # The HTML must also grow only linearly with the text.
     assert len(html) <= 4000 + 10 * len(text)
-    return lines
+    return event_count
 
 
 # Inputs that are slow or huge in a naive renderer. Each function builds one of about n characters.
@@ -123,9 +124,10 @@ def test_pathological_inputs_take_linear_work(kind: str) -> None:
 
 @pytest.mark.parametrize("seed", soak_after(4, range(60)))
 def test_repeated_marks_take_linear_work(seed: int) -> None:
-    draw = random.Random(seed)
-    parts = ("".join(draw.choices([*MARKS, "a", "가"], k=draw.randint(1, 4))) for _ in range(2))
-    text = "".join((part * 1500)[:1500] for part in parts)
+    """The text repeats one random pattern for 1500 characters, and then another. The bound is 600 lines for each character."""
+    rng = random.Random(seed)
+    patterns = ("".join(rng.choices([*MARKS, "a", "가"], k=rng.randint(1, 4))) for _ in range(2))
+    text = "".join((pattern * 1500)[:1500] for pattern in patterns)
     assert work(text) < 600 * len(text), repr(text)
 
 
@@ -145,13 +147,14 @@ def test_memoized_cache_stays_within_its_byte_limit() -> None:
     calls = []
 
     @memoized(100_000)
-    def first(texts: tuple[str]) -> str:
+    def first_letters(texts: tuple[str]) -> str:
         calls.append(texts[0][:3])
         return texts[0][:3]
 
     tracemalloc.start()
+    # Pass 100 different arguments of 30 kB, which the cache must count in its size. The repeated last one must be a hit.
     for number in [*range(100, 200), 199]:
-        first((str(number) * 10_000,))
-    held, _ = tracemalloc.get_traced_memory()
+        first_letters((str(number) * 10_000,))
+    held_bytes, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
-    assert held < 150_000 and len(calls) == 100
+    assert held_bytes < 150_000 and len(calls) == 100

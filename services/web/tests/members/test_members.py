@@ -4,6 +4,9 @@ The fixture `guest` is a browser that is not logged in, and `join(name)` creates
 `post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
 `status`, `html`, the visible `text`, and a redirect's `location`. `/mod` has the staff's pages. `/v1/accounts` signs up, and
 `/v1/tokens` logs in. "님" is a Korean honorific that may follow a mentioned name.
+
+`markdown` renders a text as a page does, with links for the mentioned members. `services` fakes the other services, and
+`services.article()` and `services.comment()` add data. `/members/names?q=` completes a name while it is typed.
 """
 
 import io
@@ -39,10 +42,12 @@ OTHER_SCRIPTS = ["Ольга", "王伟", "山田さくら", "Οδυσσέας", 
 
 
 def send(path: str, name: str, password: str = PASSWORD, **fields: str) -> Any:
+    """Post a name and a password to the REST API."""
     return Client().post(path, {"name": name, "password": password, **fields}, content_type="application/json")
 
 
 def create(*names: str) -> None:
+    """Create accounts that have no password."""
     for name in names:
         account_create(name=name, password=None)
 
@@ -59,6 +64,7 @@ def test_real_world_names_can_sign_up_log_in_and_be_mentioned(guest: Visitor) ->
         html = markdown(f"see @{name}님 and more")
         assert links(html) == [name]
         assert guest.get(re.findall('href="(.*?)"', html)[0]).status == 200
+    # Names that resemble those above, or that resemble a reserved name, are refused.
     for code, names in {
         "name_similar": ["JohnSmith", "Josè", "OBrien", "John Smıth", "홍길동 (총무)"],
         # The Korean names mean "operator" (twice) and "former member".
@@ -76,6 +82,7 @@ def test_names_in_other_scripts_work_wherever_a_name_is_used(join: Join, setting
         assert name in member.get(re.findall('href="(.*?)"', html)[0]).text
         assert member.get(f"/members/names?q={quote(name[:2].lower())}").response.json()["names"] == [name]
         assert member.get(f"/members?q={quote(name[1:])}").html.count('class="profile"') == 1
+        # The download of the member's data has the name in its file name and in its content.
         download = member.client.post(
             "/settings/data", headers={"X-CSRFToken": member.client.cookies[settings.CSRF_COOKIE_NAME].value}
         )
@@ -90,13 +97,14 @@ def test_names_that_look_different_coexist_and_each_logs_in(guest: Visitor) -> N
 
 def test_accounts_of_release_0_12_keep_their_names_and_their_protection(guest: Visitor) -> None:
     # Names, each with the skeleton (a key that look-alike names share) that release 0.12 stored for it.
-    released = {"Lan": "lan", "Marnie": "mamie", "Lisa Lée": "lisalee", "Kjær": "kjær", "Kjaer": "kjaer"}
-    for number, (name, shape) in enumerate(released.items(), 1):
-        User.objects.create(id=number, name=name, folded_name=name.lower(), skeleton=shape, created_at=now())
-    # This is also the state of an account that an old process makes after the migration.
+    old_skeletons = {"Lan": "lan", "Marnie": "mamie", "Lisa Lée": "lisalee", "Kjær": "kjær", "Kjaer": "kjaer"}
+    for number, (name, skeleton) in enumerate(old_skeletons.items(), 1):
+        User.objects.create(id=number, name=name, folded_name=name.lower(), skeleton=skeleton, created_at=now())
+    # Old skeletons must already block look-alikes, because during an upgrade an old process may still write them.
     assert send("/v1/accounts", "lisalee").json()["errors"][0]["code"] == "name_similar"
+    # After the migration's data step, the accounts still exist. Only true look-alikes of their names are refused (409).
     import_module("board_web.accounts.migrations.0008_names_in_any_script").fill(apps, SimpleNamespace(connection=connection))
-    assert [guest.get(f"/u/{quote(name)}").status for name in released] == [200] * len(released)
+    assert [guest.get(f"/u/{quote(name)}").status for name in old_skeletons] == [200] * len(old_skeletons)
     assert [send("/v1/accounts", name).status_code for name in ("Ian", "Mamie", "lisalee", "Marn.ie")] == [201, 201, 409, 409]
     assert "Lisa Lée" in guest.get("/members?q=salee").text
 
@@ -104,8 +112,10 @@ def test_accounts_of_release_0_12_keep_their_names_and_their_protection(guest: V
 def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor) -> None:
     account_create(name="minji", password=PASSWORD, email="Home@example.org")
     account_create(name="jun", password=PASSWORD + "2", email="home@example.org")
+    # Two accounts share the address, so the password decides which one logs in.
     assert guest.post("/login", name="HOME@example.org", password=PASSWORD).status == 303
     assert send("/v1/tokens", "home@example.org", PASSWORD + "2").json()["name"] == "jun"
+    # Failed logins under the account's name also block its address, but no other address.
     for _ in range(limits.PER_NAME_AND_NETWORK - 1):
         assert send("/v1/tokens", "minji", "wrong").status_code == 401
     assert send("/v1/tokens", "home@example.org").status_code == 429
@@ -116,11 +126,11 @@ def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visito
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     staff.post("/mod/sign-up", mode="invitation", approval="on")
     # The link admits two people (202: waiting for approval), and refuses a third.
-    made = staff.post("/mod/sign-up/invitations", "/mod/sign-up", note="Spring hike", days=7, uses=2)
-    (link,) = re.findall(r"/signup\?invitation=\w+", made.html)
+    invitation_page = staff.post("/mod/sign-up/invitations", "/mod/sign-up", note="Spring hike", days=7, uses=2)
+    (link,) = re.findall(r"/signup\?invitation=\w+", invitation_page.html)
     assert guest.post(link, name="sora", password=PASSWORD, invitation=link).status == 202
-    second = send("/v1/accounts", "jun", invitation=link)
-    assert second.status_code == 202 and "token" not in second.json()
+    juns_sign_up = send("/v1/accounts", "jun", invitation=link)
+    assert juns_sign_up.status_code == 202 and "token" not in juns_sign_up.json()
     assert send("/v1/accounts", "third", invitation=link).status_code == 403
 
     # A waiting account cannot log in, and only staff see it.
@@ -130,11 +140,12 @@ def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visito
     assert "Waiting for approval: 2" in staff.get("/mod").text and "sora" in staff.get("/members?q=spring").text
     assert "Waiting for approval: </span>2" in staff.get("/").html
     # Only staff may approve, and only they see the invitation's note.
-    approve = f"/members/{second.json()['id']}/approve"
-    assert member.post(approve, "/members").status == 403
-    assert staff.post(approve, "/members").status == 303 and send("/v1/tokens", "jun").status_code == 201
+    approve_path = f"/members/{juns_sign_up.json()['id']}/approve"
+    assert member.post(approve_path, "/members").status == 403
+    assert staff.post(approve_path, "/members").status == 303 and send("/v1/tokens", "jun").status_code == 201
     assert "Spring hike" in staff.get("/u/jun").text and "Spring hike" not in member.get("/u/jun").text
     assert "jun" not in member.get("/members?q=spring").text
+    # An invitation for staff from the operator (`by=None`) needs no approval.
     assert send("/v1/accounts", "chief", invitation=admission.invite(by=None, makes_staff=True)).status_code == 201
 
 
@@ -145,14 +156,15 @@ def test_member_list_is_paginated_searchable_and_completes_names(guest: Visitor,
     assert "José" in guest.get("/members?q=jose%00").text
     # Korean is typed letter by letter, so a query may be an initial consonant or end in an unfinished syllable: 짛 and 지후 are
     # steps on the way to 지훈.
-    both = ["지훈", "김지훈"]
-    expected = {"ㅁ": ["민지", "홍길동(총무)"], "짛": both, "지후": both, "민ㅈ": ["민지"], "믽": ["민지"], "고": ["광수"]}
-    for typed, names in (expected | {"동(": ["홍길동(총무)"], "[\\": []}).items():
-        assert guest.get(f"/members/names?q={quote(typed)}").response.json()["names"] == names, typed
+    jihuns = ["지훈", "김지훈"]
+    expected = {"ㅁ": ["민지", "홍길동(총무)"], "짛": jihuns, "지후": jihuns, "민ㅈ": ["민지"], "믽": ["민지"], "고": ["광수"]}
+    for query, names in (expected | {"동(": ["홍길동(총무)"], "[\\": []}).items():
+        assert guest.get(f"/members/names?q={quote(query)}").response.json()["names"] == names, query
 
 
 def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
-    staff, member, photo = join("olga", is_staff=True), join("minji"), io.BytesIO()
+    staff, member = join("olga", is_staff=True), join("minji")
+    photo = io.BytesIO()
     Image.new("RGB", (600, 400), "red").save(photo, "JPEG")
     assert member.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", b"text")).status == 422
     member.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", photo.getvalue()))
@@ -160,6 +172,7 @@ def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
     (address,) = set(re.findall('class="avatar" src="(.*?)"', page.html))
     assert "&lt;I hike&gt;" in page.html and Image.open(io.BytesIO(staff.client.get(address).content)).size == (192, 192)
     user = User.objects.get(id=member.id)
+    # The export of the member's data has every field of the profile.
     assert all(export._account(user)["profile"].values())
 
     staff.post("/mod/u/minji", action="clear_profile")
@@ -172,17 +185,19 @@ def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
 def test_only_existing_members_are_linked_and_only_the_writer_is_warned_of_too_many_mentions(
     join: Join, guest: Visitor, services: BoardServices
 ) -> None:
-    writer, many = join("olga", is_staff=True, language="en"), [f"kim{number}" for number in range(11)]
+    """A text may mention ten members. Names without an account do not count, and a quoted mention is no link."""
+    writer = join("olga", is_staff=True, language="en")
+    names = [f"kim{number}" for number in range(11)]
     post = services.article(content="@nobody @olga\n\n> @olga", writer_id=writer.id)["id"]
-    services.comment(post, content=" ".join(f"@{name}" for name in many), writer_id=writer.id)
-    create(*many[:10])
+    services.comment(post, content=" ".join(f"@{name}" for name in names), writer_id=writer.id)
+    create(*names[:10])
     page = writer.get(f"/a/{post}")
-    assert links(page.html) == ["olga", *many[:10]] and '<span class="mention"' not in page.html
+    assert links(page.html) == ["olga", *names[:10]] and '<span class="mention"' not in page.html
     assert "Too many mentions" not in page.text and page.html.count('class="staff"') == 2
-    create(many[10])
+    create(names[10])
     assert "Too many mentions" in writer.get(f"/a/{post}").text
     page = Visitor("en").get(f"/a/{post}")
-    assert "Too many mentions" not in page.text and links(page.html) == ["olga", *many]
+    assert "Too many mentions" not in page.text and links(page.html) == ["olga", *names]
 
 
 def test_login_with_another_spelling_shares_the_rate_limit_of_the_account(guest: Visitor) -> None:

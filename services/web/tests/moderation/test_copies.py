@@ -9,6 +9,9 @@ names the services that fail.
 `/mod` is the staff's queue of reports. The report form's field `shown` is a signed copy of the text that the reporter saw. The
 staff's field `up_to` names the newest report on their page, so that a decision closes no later one. A purge erases deleted data
 from the database's files: its step "needed" asks whether there is any, and "after" erases it.
+
+A copy is a `ReportedText` row. `erasing.erase_expired()` is the worker's hourly job that blanks expired copies, and
+`erasing.purge_expired` is the purge's step that deletes their rows. `reports.count_cases()` counts the texts with open reports.
 """
 
 import io
@@ -36,6 +39,7 @@ from photos import photo
 
 Join = Callable[..., Visitor]
 INSULT = "you are a fool"
+# What the queue says about a reported text that has changed.
 GONE, EDITED = "deleted or hidden in the meantime", "edited since it was reported"
 
 
@@ -59,9 +63,10 @@ def hidden_field(html: str, name: str) -> str:
 
 
 def report(member: Visitor, subject: dict[str, Any]) -> None:
+    """Report a post or a comment through its form, with the note "look". Only a post has a title."""
     path = f"/report/{'article' if 'title' in subject else 'comment'}/{subject['id']}"
-    sent = member.post(path, reason="abuse", note="look", shown=hidden_field(member.get(path).html, "shown"))
-    assert "Your report has been sent" in member.get(sent.location).text
+    response = member.post(path, reason="abuse", note="look", shown=hidden_field(member.get(path).html, "shown"))
+    assert "Your report has been sent" in member.get(response.location).text
 
 
 def dismiss(staff: Visitor, post: dict[str, Any], queue: str | None = None) -> None:
@@ -81,6 +86,7 @@ def time_passes(days: int) -> None:
 
 
 def purge(step: str) -> dict[str, Any]:
+    """Run one step of the purge command, and return the JSON result on its last line."""
     output = io.StringIO()
     call_command("purge", step, "--began", timezone.now().isoformat(), stdout=output)
     return dict(json.loads(output.getvalue().splitlines()[-1]))
@@ -105,6 +111,7 @@ def test_staff_see_both_the_reported_and_the_edited_text(
 def test_report_stays_open_when_the_author_deletes_the_text(
     way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
 ) -> None:
+    """`way` says how the text goes: deleted on its page, as a comment, through the REST API, or with its author's account."""
     post = services.article(writer_id=author.id, content=INSULT)
     if way == "page, with comments":
         services.comment(post["id"])
@@ -126,23 +133,26 @@ def test_report_stays_open_when_the_author_deletes_the_text(
 def test_report_keeps_the_text_that_its_form_showed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    post, other = services.article(writer_id=author.id, content=INSULT), services.article(content="harmless")
+    post, other_post = services.article(writer_id=author.id, content=INSULT), services.article(content="harmless")
     path = f"/report/article/{post['id']}"
-    signed = hidden_field(member.get(path).html, "shown")
+    signed_copy = hidden_field(member.get(path).html, "shown")
     del services.now.articles[post["id"]]
     # The signed copy is rejected if it is altered, expired, or used by another member or for another text.
-    assert member.post(path, form_at="/", reason="abuse", shown=f"{signed}x").status == 404
-    assert staff.post(path, form_at="/", reason="abuse", shown=signed).status == 404
-    member.post(f"/report/article/{other['id']}", reason="abuse", shown=signed)
+    assert member.post(path, form_at="/", reason="abuse", shown=f"{signed_copy}x").status == 404
+    assert staff.post(path, form_at="/", reason="abuse", shown=signed_copy).status == 404
+    member.post(f"/report/article/{other_post['id']}", reason="abuse", shown=signed_copy)
     with monkeypatch.context() as patch:
         patch.setattr(shown, "MAX_AGE", timedelta(seconds=-1))
-        assert member.post(path, form_at="/", reason="abuse", shown=signed).status == 404
+        assert member.post(path, form_at="/", reason="abuse", shown=signed_copy).status == 404
     assert INSULT not in staff.get("/mod").text
 
-    refused = member.post(path, form_at="/", reason="other", shown=signed)
-    assert refused.status == 422 and INSULT in refused.text and hidden_field(refused.html, "shown") == signed
-    sent = member.post(path, form_at="/", reason="abuse", shown=signed)
-    assert "Your report has been sent" in member.get(sent.location).text and INSULT in staff.get("/mod").text
+    # The reason "other" needs a note. The form is shown again, and must keep the copy of the deleted post.
+    rejected_form = member.post(path, form_at="/", reason="other", shown=signed_copy)
+    assert (
+        rejected_form.status == 422 and INSULT in rejected_form.text and hidden_field(rejected_form.html, "shown") == signed_copy
+    )
+    response = member.post(path, form_at="/", reason="abuse", shown=signed_copy)
+    assert "Your report has been sent" in member.get(response.location).text and INSULT in staff.get("/mod").text
 
 
 @pytest.mark.full
@@ -150,6 +160,7 @@ def test_dismissal_closes_only_the_reports_that_staff_have_seen(
     staff: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     post = services.article(content="first wording")
+    # A member can report a text again after a dismissal.
     for _ in range(2):
         report(member, post)
         assert "first wording" in staff.get("/mod").text
@@ -157,14 +168,15 @@ def test_dismissal_closes_only_the_reports_that_staff_have_seen(
         assert reports.count_cases() == 0
 
     report(member, post)
-    seen = staff.get("/mod").html
+    # Staff load the queue, and then a report of an edited text arrives. Dismissing from that old page leaves it open.
+    earlier_queue = staff.get("/mod").html
     post["content"] = INSULT
     report(member, post)
     assert all(words in staff.get("/mod").text for words in ("first wording", INSULT))
-    dismiss(staff, post, seen)
+    dismiss(staff, post, earlier_queue)
     assert INSULT in staff.get("/mod").text and "first wording" not in staff.get("/mod").text
 
-    # Nor does a dismissal close a wording for which the page had no room.
+    # With room for one report on the page, a dismissal closes only that one, and leaves the newer report open.
     monkeypatch.setattr(reports, "SHOWN_MAX", 1)
     post["content"] = "third wording"
     report(member, post)
@@ -179,12 +191,13 @@ def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
     report(member, post)
     path = f"/mod/article/{post['id']}"
     up_to = hidden_field(staff.get(path).html, "up_to")
+    # The decision fails, and its form is shown again. That form must keep the old `up_to`.
     services.down.add("article")
-    again = staff.post(path, form_at="/", action="lock", up_to=up_to)
+    retry_form = staff.post(path, form_at="/", action="lock", up_to=up_to)
     services.down.clear()
     post["content"] = INSULT
     report(member, post)
-    assert staff.post(path, form_at="/", action="lock", up_to=hidden_field(again.html, "up_to")).status == 303
+    assert staff.post(path, form_at="/", action="lock", up_to=hidden_field(retry_form.html, "up_to")).status == 303
     assert [open_report.text.content for open_report in Report.objects.filter(is_open=True)] == [INSULT]
 
 
@@ -209,6 +222,7 @@ def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
     assert all(INSULT in staff.get(page).text for page in (path, "/mod/closed", "/mod/closed?about=troll"))
     assert INSULT not in staff.get("/mod/closed?about=mina").text and not purge("needed")["is_needed"]
 
+    # On day 30 the copy is blanked. A purge is still needed, because the text remains in the database's files.
     time_passes(1)
     assert purge("needed")["is_needed"]
     erasing.erase_expired()
@@ -227,30 +241,35 @@ def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
 ) -> None:
     settings.MEDIA_ROOT = tmp_path / "uploads"
     # The author later deletes the first picture, and leaves the second behind with the account. The last is another member's.
-    deleted, left, unreported, private = map(upload, (author, author, author, member))
-    content = "\n".join(picture.address.markdown("x") for picture in (deleted, left, private))
+    deleted_picture, left_picture, unreported_picture, members_picture = map(upload, (author, author, author, member))
+    content = "\n".join(picture.address.markdown("x") for picture in (deleted_picture, left_picture, members_picture))
     post = services.article(writer_id=author.id, content=content)
     report(member, post)
 
     def seen_by(visitor: Visitor) -> list[Picture]:
         """Return the pictures for which this visitor gets a JPEG file."""
-        answers = [(picture, visitor.client.get(picture.address.path)) for picture in (deleted, left, unreported, private)]
+        answers = [
+            (picture, visitor.client.get(picture.address.path))
+            for picture in (deleted_picture, left_picture, unreported_picture, members_picture)
+        ]
         return [picture for picture, answer in answers if answer.getvalue().startswith(b"\xff\xd8")]
 
     def stored() -> set[str]:
-        return {path.name[: len(left.id)] for path in settings.MEDIA_ROOT.rglob("*.jpg")}
+        """Return the ids of the pictures that have files. A file's name begins with the id, and all ids have the same length."""
+        return {path.name[: len(left_picture.id)] for path in settings.MEDIA_ROOT.rglob("*.jpg")}
 
-    removing.remove(deleted)
+    # Only the author's reported pictures are kept as evidence, and only staff can open them.
+    removing.remove(deleted_picture)
     assert author.post("/settings/delete", password=PASSWORD).location == "/deleted"
     removing.remove_files_of(int(author.id))
-    assert f'<img src="{deleted.address.page_path}"' in staff.get("/mod").html
-    assert seen_by(staff) == [deleted, left] and seen_by(member) == [private] and seen_by(Visitor()) == []
-    assert stored() == {deleted.id, left.id, private.id}
+    assert f'<img src="{deleted_picture.address.page_path}"' in staff.get("/mod").html
+    assert seen_by(staff) == [deleted_picture, left_picture] and seen_by(member) == [members_picture] and seen_by(Visitor()) == []
+    assert stored() == {deleted_picture.id, left_picture.id, members_picture.id}
 
     dismiss(staff, post)
     time_passes(30)
     erasing.purge_expired(timezone.now())
-    assert stored() == {private.id} and seen_by(staff) == [] and not ReportedPicture.objects.exists()
+    assert stored() == {members_picture.id} and seen_by(staff) == [] and not ReportedPicture.objects.exists()
 
 
 @pytest.mark.full
@@ -264,18 +283,21 @@ def test_a_picture_that_is_still_in_use_outlasts_the_copy(
     dismiss(staff, post)
     time_passes(30)
     erasing.erase_expired()
+    # These two bytes begin a JPEG file.
     assert member.client.get(address.path).getvalue().startswith(b"\xff\xd8")
 
 
 @pytest.mark.full
-def test_reports_of_earlier_releases_open(staff: Visitor, member: Visitor, services: BoardServices) -> None:
+def test_reports_of_earlier_releases_can_be_shown_and_dismissed(staff: Visitor, member: Visitor, services: BoardServices) -> None:
     """Reports from before copies were kept can still be shown and dismissed after the migration."""
-    post, earlier = services.article(content=INSULT), [("moderation", "0002_was_delayed")]
-    old = MigrationExecutor(connection).migrate(earlier).apps.get_model("moderation", "Report")
+    post = services.article(content=INSULT)
+    # Migrate back to the schema without copies, create an open and a closed report there, and migrate forwards again.
+    old_state = MigrationExecutor(connection).migrate([("moderation", "0002_was_delayed")])
+    old_report_model = old_state.apps.get_model("moderation", "Report")
     try:
         for subject_id, is_open in ((post["id"], True), (5, False)):
             row = {"kind": "article", "subject_id": subject_id, "reason": "spam", "note": "of old", "is_open": is_open}
-            old.objects.create(reporter_id=member.id, created_at=timezone.now(), **row)
+            old_report_model.objects.create(reporter_id=member.id, created_at=timezone.now(), **row)
     finally:
         call_command("migrate", verbosity=0)
     assert all(words in staff.get("/mod").text for words in (INSULT, "of old", "Reports 1"))

@@ -8,6 +8,9 @@ The fixture `guest` is a browser that is not logged in, and `join(name)` creates
 may change, and `services.now` has all data. `services.hold()` freezes read-view, the service that serves posts from a copy, as if
 its Kafka consumer lagged. `services.down` names the services that fail. `services.asked` lists the requests as (service, method,
 path). `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
+
+`services.release()` lets read-view catch up. Until then, pages apply a person's own recent changes, which the session remembers,
+to read-view's lists. Board 1 is "free", and board 2 is "questions". `/mod/...` are the staff's forms.
 """
 
 import re
@@ -28,40 +31,45 @@ Join = Callable[..., Visitor]
 def rows(visitor: Visitor, path: str) -> list[str]:
     """Return the ids of the posts in a list, with a star after each pinned one."""
     return [
-        post_id + "*" * bool(mark)
-        for post_id, mark in re.findall(r'<li data-article="(\d+)"( class="[^"]*pinned)?', visitor.get(path).html)
+        f"{post_id}*" if pinned_class else post_id
+        for post_id, pinned_class in re.findall(r'<li data-article="(\d+)"( class="[^"]*pinned)?', visitor.get(path).html)
     ]
 
 
 @pytest.mark.full
 def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visitor, join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
-    old, spam, astray = (services.article()["id"] for _ in range(3))
+    oldest, spam, misplaced = (services.article()["id"] for _ in range(3))
     services.hold()
 
     def decide(post: str, action: str, **fields: str) -> str:
         assert staff.post(f"/mod/article/{post}", action=action, **fields).location == f"/a/{post}"
         return post
 
-    for wrong in (
+    # A missing reason, an unknown action, an unknown board and an overlong reason are rejected.
+    for invalid_fields in (
         {"action": "hide"},
         {"action": "burn"},
         {"action": "move", "board": "x"},
         {"action": "pin", "reason": "a" * 201},
     ):
-        assert staff.post(f"/mod/article/{spam}", **wrong).status == 422
-    decide(old, "pin"), decide(spam, "hide", reason="Advertising"), decide(astray, "move", board="2")
+        assert staff.post(f"/mod/article/{spam}", **invalid_fields).status == 422
+    decide(oldest, "pin")
+    decide(spam, "hide", reason="Advertising")
+    decide(misplaced, "move", board="2")
     # Guests still get the frozen list, while staff see their own changes applied to it.
-    assert rows(guest, "/b/free") == [astray, spam, old]
-    assert (rows(staff, "/b/free"), rows(staff, "/b/questions"), rows(staff, "/u/olga")) == ([f"{old}*"], [astray], [])
+    assert rows(guest, "/b/free") == [misplaced, spam, oldest]
+    assert (rows(staff, "/b/free"), rows(staff, "/b/questions"), rows(staff, "/u/olga")) == ([f"{oldest}*"], [misplaced], [])
     assert "Advertising" in staff.get(f"/a/{spam}").text
-    page = staff.get(f"/a/{decide(old, 'lock')}")
+    page = staff.get(f"/a/{decide(oldest, 'lock')}")
     assert "This post is locked" in page.text and "edited" not in page.text
 
+    # Let read-view catch up and freeze it again, then undo two decisions.
     services.release()
     services.hold()
-    decide(old, "unpin"), decide(spam, "restore")
-    assert rows(guest, "/b/free") == [f"{old}*"] and rows(staff, "/b/free") == [spam, old]
+    decide(oldest, "unpin")
+    decide(spam, "restore")
+    assert rows(guest, "/b/free") == [f"{oldest}*"] and rows(staff, "/b/free") == [spam, oldest]
 
 
 @pytest.mark.full
@@ -72,7 +80,7 @@ def test_a_post_that_staff_have_changed_leaves_their_lists_when_another_deletes_
     pinned, locked = (services.article()["id"] for _ in range(2))
     staff.post(f"/mod/article/{pinned}", action="pin")
     staff.post(f"/mod/article/{locked}", action="lock")
-    services.now.articles.clear()
+    services.now.articles.clear()  # Somebody else deletes both posts.
     monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)  # The staff's own changes count as old.
     assert rows(staff, "/b/free") == rows(staff, "/") == []
 
@@ -99,18 +107,25 @@ def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, ser
 def test_locked_and_hidden_texts_are_labelled_with_their_state(guest: Visitor, join: Join, services: BoardServices) -> None:
     author = join("minji", language="en")
     post = services.article(writer_id=author.id, locked=True)["id"]
-    hidden = services.comment(post, writer_id=author.id, content="You fool", hidden_reason="<Be> kind")["id"]
-    services.comment(post, parent_id=hidden, content="A calm reply")
+    hidden_comment = services.comment(post, writer_id=author.id, content="You fool", hidden_reason="<Be> kind")["id"]
+    services.comment(post, parent_id=hidden_comment, content="A calm reply")
+    # A locked post has no comment form. The author of a hidden comment still sees its text, while guests see only the reason.
     page = author.get(f"/a/{post}")
     assert "This post is locked" in page.text and not re.search('id="composer"|/reply|/edit', page.html)
     assert "&lt;Be&gt; kind" in page.text and "You fool" in page.text
     page = guest.get(f"/a/{post}")
     assert "&lt;Be&gt; kind" in page.text and "You fool" not in page.html and "A calm reply" in page.text
-    late = author.post(f"/a/{post}/comments", form_at="/", content="Typed before")
-    assert late.status == 403 and "This post is locked" in late.text and "Typed before</textarea>" in late.html
+    # A comment that was typed before the lock is refused, and its text is kept.
+    late_comment = author.post(f"/a/{post}/comments", form_at="/", content="Typed before")
+    assert (
+        late_comment.status == 403
+        and "This post is locked" in late_comment.text
+        and "Typed before</textarea>" in late_comment.html
+    )
 
-    offer = author.post("/b/free/new", board="free", title="My offer", content="Cheap").location.removeprefix("/a/")
-    services.now.articles[offer]["hidden_reason"] = "Advertising"
+    # On the author's profile, a hidden post leaves the list, and only the author sees it named with the reason.
+    offer_id = author.post("/b/free/new", board="free", title="My offer", content="Cheap").location.removeprefix("/a/")
+    services.now.articles[offer_id]["hidden_reason"] = "Advertising"
     assert rows(author, "/u/minji") == [post]
     assert "My offer · Reason: Advertising" in author.get("/u/minji").text and "My offer" not in guest.get("/u/minji").html
 
@@ -129,11 +144,12 @@ def test_moderation_log_merges_the_decisions_of_all_services(
     services.decision("article", "of_a_later_release", post, id="4", reason="fourth")
 
     services.asked.clear()
-    first, second = reader.get("/modlog"), reader.get("/modlog?before=3")
-    assert len(services.asked) == 4 and 'href="?before=3"' in first.html and "?before=2" not in second.html
-    assert re.findall(r"Reason: (\S+)", first.text + second.text) == ["fourth", "third", "second", "&lt;first&gt;"]
-    assert "Account suspended · pest the operator" in first.text and "Post hidden olga" in second.text
-    assert "Secret" not in second.html and reader.get("/modlog?before=x").status == 404
+    # Each page has two decisions, newest first, and asks each of the two services once.
+    first_page, second_page = reader.get("/modlog"), reader.get("/modlog?before=3")
+    assert len(services.asked) == 4 and 'href="?before=3"' in first_page.html and "?before=2" not in second_page.html
+    assert re.findall(r"Reason: (\S+)", first_page.text + second_page.text) == ["fourth", "third", "second", "&lt;first&gt;"]
+    assert "Account suspended · pest the operator" in first_page.text and "Post hidden olga" in second_page.text
+    assert "Secret" not in second_page.html and reader.get("/modlog?before=x").status == 404
 
     # Now the suspended account is deleted, and the article service is down.
     User.objects.filter(id=pest.id).delete()

@@ -37,8 +37,12 @@ def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_staff_suspend_an_account_and_grant_or_revoke_staff_status(join: Join) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     assert staff.get("/mod/u?name=MINJI").location == "/mod/u/minji" and staff.get("/mod/u/nobody").status == 404
-    for wrong in ({"action": "suspend", "days": "7"}, {"action": "suspend", "days": "-1", "reason": "x"}, {"action": "x"}):
-        assert staff.post("/mod/u/minji", **wrong).status == 422
+    for invalid_fields in (
+        {"action": "suspend", "days": "7"},
+        {"action": "suspend", "days": "-1", "reason": "x"},
+        {"action": "x"},
+    ):
+        assert staff.post("/mod/u/minji", **invalid_fields).status == 422
     assert "cannot suspend yourself" in staff.post("/mod/u/olga", **REMOVE).text
     assert "last member of staff" in staff.post("/mod/u/olga", action="revoke_staff").text
 
@@ -56,11 +60,11 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     staff, spammer = join("olga", is_staff=True, language="en"), join("spammer")
-    good = services.article()["id"]
+    good_post = services.article()["id"]
     spam = [services.article(title="Pills", writer_id=spammer.id)["id"] for _ in range(5)]
-    comment = services.comment(good, writer_id=spammer.id)
+    comment = services.comment(good_post, writer_id=spammer.id)
     staff.post(f"/report/article/{spam[0]}", reason="spam")
-    services.batch = 2
+    services.batch = 2  # A service removes at most two texts for each request.
     services.hold()
     services.down.add("comment")
     page = staff.get(staff.post("/mod/u/spammer", **REMOVE).location)
@@ -73,17 +77,20 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     while removals.resume_all():
         pass
     User.objects.filter(id=staff.id).update(is_staff=True)
-    assert comment["deleted"] and list(services.now.articles) == [good]
+    # The page warns that its counts "may be too low", because a service was down for a while.
+    assert comment["deleted"] and list(services.now.articles) == [good_post]
     page = staff.get("/mod/u/spammer")
     assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in page.text and "may be too low" in page.text
 
-    # The job keeps watching for new posts until the tokens' revocation has reached Valkey. First that fails, then it succeeds.
+    # The spammer can write until the services learn from Valkey that the tokens are revoked. So the job watches for new posts
+    # until `watch_until`, and extends that time while `announce` cannot reach Valkey. The real `announce` fails here, because
+    # this test has no Valkey, and the stub succeeds. A job that is still watching sends more requests (`services.asked`).
     for announce, is_watching in ((revoking.announce, True), (lambda: None, False)):
         monkeypatch.setattr(revoking, "announce", announce)
         Removal.objects.update(watch_until=timezone.now())
         services.article(writer_id=spammer.id)
         removals.resume_all()
-        assert list(services.now.articles) == [good]
+        assert list(services.now.articles) == [good_post]
         services.asked.clear()
         removals.resume_all()
         assert bool(services.asked) == is_watching
@@ -95,9 +102,11 @@ def test_a_removal_continues_after_the_clock_was_set_back(
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     services.article(writer_id=member.id)
     with monkeypatch.context() as patch:
+        # The staff's request gets no time to remove anything, so all is left to the worker.
         patch.setattr(removals, "ROUND_SECONDS", 0)
         staff.post("/mod/u/minji", **REMOVE)
     assert len(services.now.articles) == 1
+    # After the clock is set back, the job's start lies in the future.
     Removal.objects.update(started_at=timezone.now() + timedelta(days=5))
     removals.resume_all()
     assert not services.now.articles
@@ -108,9 +117,10 @@ def test_removal_stops_when_the_suspension_is_lifted(
 ) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     services.article(writer_id=member.id)
-    # As with more posts than a request has time for.
+    # The staff's request gets no time to remove anything, as if there were very many posts.
     with monkeypatch.context() as patch:
         patch.setattr(removals, "ROUND_SECONDS", 0)
         assert "The rest is being removed" in staff.get(staff.post("/mod/u/minji", **REMOVE).location).text
+    # The suspension ends now.
     User.objects.filter(id=member.id).update(suspended_until=timezone.now())
     assert not removals.resume_all() and len(services.now.articles) == 1 and not Removal.objects.exists()

@@ -31,6 +31,7 @@ __all__ = ["reading"]
 pytestmark = pytest.mark.full
 Join = Callable[..., Visitor]
 PUBLIC, LOUNGE, COMMITTEE = "free", "kafka", "django"  # The slugs of the boards for everybody, members and staff.
+# The warning for a text that mentions Mina, who is no member of staff.
 EXCLUDED = "These members cannot read this post, and are not notified: Mina."
 
 
@@ -45,21 +46,22 @@ class Club:
         self.colleague = account_create(name="Colleague", password=None, is_staff=True)
         account_create(name="Mina", password=None)
 
-    def post(self, slug: str, **given: Any) -> dict[str, Any]:
-        post = self._services.article(board_id=self.ids[slug], **given)
+    def post(self, slug: str, **fields: Any) -> dict[str, Any]:
+        """Add a post to this board, both in the fake services and in the reading policy."""
+        post = self._services.article(board_id=self.ids[slug], **fields)
         self._reading.set(posts={post["id"]: self.ids[slug]})
         return post
 
     def upload(self, owner_id: int | str | None = None, side: int = 0) -> Picture:
-        """An attachment, or with a `side` a picture. It is the colleague's unless an owner is named."""
+        """Add a PDF attachment, or a square picture if `side` gives its size in pixels. The colleague owns it by default."""
         fields = {"width": side, "height": side, "ending": "jpg" if side else "pdf", "name": "" if side else "secret name.pdf"}
         picture_id, owner_id = f"{Picture.objects.count():024x}", owner_id or self.colleague.id
         return Picture.objects.create(id=picture_id, owner_id=owner_id, stored_bytes=1, created_at=now(), **fields)
 
-    def shared_on(self, slug: str, side: int = 0, **given: Any) -> str:
-        """The Markdown for an upload that the colleague has used on a board."""
+    def shared_on(self, slug: str, side: int = 0, **fields: Any) -> str:
+        """Let the colleague use a new upload in a post on this board. Return the Markdown that links to the upload."""
         link = self.upload(side=side).address.markdown("budget")
-        self.post(slug, writer_id=self.colleague.id, content=link, **given)
+        self.post(slug, writer_id=self.colleague.id, content=link, **fields)
         return link
 
 
@@ -97,20 +99,26 @@ def test_form_with_a_warning_is_shown_again_once_and_then_published(club: Club, 
         f"/a/{post}/comments": {},
         f"/c/{comment}/edit": {},
     }
-    for published, (path, fields) in enumerate(forms.items()):
+    # Each of the four forms is first held back with the warning, and is published when it is sent with the warning's digest.
+    for published_count, (path, fields) in enumerate(forms.items()):
         fields["content"] = "@Mina @Colleague please check"
-        held, preview = olga.post(path, "/", **fields), olga.post(path, "/", **fields, preview="1")
-        assert held.status == 422 and warnings(held) == warnings(preview) == [EXCLUDED], path
-        assert "please check</textarea>" in held.html and "data-unsent" in held.html and digest(held) == digest(preview)
-        assert str([services.now.articles, services.now.comments]).count("please check") == published
-        assert olga.post(path, "/", **fields, warned=digest(held)).status == 303
+        held_form, preview = olga.post(path, "/", **fields), olga.post(path, "/", **fields, preview="1")
+        assert held_form.status == 422 and warnings(held_form) == warnings(preview) == [EXCLUDED], path
+        # `data-unsent` tells the page's script that the text is still a draft.
+        assert (
+            "please check</textarea>" in held_form.html
+            and "data-unsent" in held_form.html
+            and digest(held_form) == digest(preview)
+        )
+        assert str([services.now.articles, services.now.comments]).count("please check") == published_count
+        assert olga.post(path, "/", **fields, warned=digest(held_form)).status == 303
 
 
 def test_a_new_warning_holds_the_form_back_again(club: Club, olga: Visitor) -> None:
     fields = {"board": COMMITTEE, "title": "For @Mina", "content": "text"}
-    seen = digest(olga.post("/b/free/new", **fields))
+    first_digest = digest(olga.post("/b/free/new", **fields))
     fields["content"] = club.upload().address.markdown("draft")
-    page = olga.post("/b/free/new", **fields, warned=seen)
+    page = olga.post("/b/free/new", **fields, warned=first_digest)
     assert page.status == 422 and len(warnings(page)) == 2
 
 
@@ -127,11 +135,13 @@ def test_warning_appears_only_for_mentioned_members_who_cannot_read_the_post(clu
 
 @pytest.mark.parametrize("side", [0, 100], ids=["attachment", "picture"])
 def test_warning_appears_for_a_colleagues_file_on_a_board_with_more_readers(club: Club, olga: Visitor, side: int) -> None:
-    boards = PUBLIC, LOUNGE, COMMITTEE
+    boards = PUBLIC, LOUNGE, COMMITTEE  # From the most readers to the fewest.
     for rank, source in enumerate(boards):
         link = club.shared_on(source, side)
-        assert [bool(warnings_for(olga, target, link)) for target in boards] == [at < rank for at in range(3)], source
+        has_more_readers = [target_rank < rank for target_rank in range(3)]
+        assert [bool(warnings_for(olga, target, link)) for target in boards] == has_more_readers, source
     assert warnings_for(olga, LOUNGE, link)[0].startswith("Readers cannot open: budget. Upload")
+    # One's own upload needs no warning, because using it in a post gives it that post's readers.
     assert warnings_for(olga, PUBLIC, club.upload(olga.id, side).address.markdown("mine")) == []
 
 
@@ -151,9 +161,11 @@ def test_a_file_in_a_comment_has_the_readers_of_its_post(club: Club, olga: Visit
 
 
 def test_a_warning_does_not_tell_whether_a_private_file_or_post_exists(club: Club, join: Join) -> None:
+    """A file that is for staff, one in a hidden post, and one that does not exist all get the same warning."""
     member = join("jun", language="en")
     links = club.shared_on(COMMITTEE), club.shared_on(PUBLIC, hidden_reason="spam"), f"[budget](/files/{'f' * 24}.pdf)"
     assert len({tuple(warnings_for(member, LOUNGE, link)) for link in links}) == 1 and warnings_for(member, LOUNGE, links[0])
+    # Likewise, previews on a post for staff and on the unknown post 5 have no warning and name no audience.
     for post in (club.post(COMMITTEE)["id"], 5):
         page = member.post(f"/a/{post}/comments", "/", content=f"@Mina {links[0]}", preview="1")
         assert not warnings(page) and 'data-audience=""' in page.html
@@ -164,6 +176,8 @@ def test_many_pictures_need_one_lookup_and_an_outage_does_not_block_posting(
 ) -> None:
     album = "\n".join(club.upload(side=100).address.markdown("a") for _ in range(uses.LOOKUPS_MAX + 5))
     club.post(LOUNGE, writer_id=club.colleague.id, content=album)
+    # A page looks up at most LOOKUPS_MAX files, but one readable post answers for all of its pictures. "(+5)" stands for the
+    # pictures that the warning does not name.
     assert warnings_for(olga, LOUNGE, album) == [] and "(+5)" in warnings_for(olga, PUBLIC, album)[0]
     services.down.add("comment")
     assert olga.post("/b/free/new", board=PUBLIC, title="t", content=album).status == 303
@@ -179,6 +193,7 @@ def test_only_the_writer_is_warned_beside_a_published_text(
 
 
 def test_no_other_board_is_selected_in_place_of_one_that_is_not_offered(club: Club, join: Join, services: BoardServices) -> None:
+    # Only staff may write on the lounge now, so the member's form offers neither it nor the committee's board.
     next(board for board in services.boards if board["slug"] == LOUNGE)["staff_only"] = True
     member = join("jun", language="en")
     for page in (member.get(f"/b/{LOUNGE}/new"), member.post("/b/free/new", board=COMMITTEE, title="t", content="secret")):
@@ -205,12 +220,12 @@ def test_the_form_that_moves_a_post_preselects_no_board(club: Club, join: Join) 
     assert refused.status == 422 and "Choose one of these boards." in refused.text
 
 
-@pytest.mark.parametrize(("is_staff", "listed"), [(False, [PUBLIC, LOUNGE]), (True, [PUBLIC, LOUNGE, COMMITTEE])])
+@pytest.mark.parametrize(("is_staff", "listed_slugs"), [(False, [PUBLIC, LOUNGE]), (True, [PUBLIC, LOUNGE, COMMITTEE])])
 def test_a_writers_page_lists_their_hidden_posts_only_of_boards_that_they_may_read(
-    club: Club, join: Join, is_staff: bool, listed: list[str]
+    club: Club, join: Join, is_staff: bool, listed_slugs: list[str]
 ) -> None:
     writer = join("jun", is_staff=is_staff, language="en")
     for slug in (PUBLIC, LOUNGE, COMMITTEE):
         club.post(slug, writer_id=writer.id, title=f"title-{slug}", hidden_reason=f"reason-{slug}")
     page = writer.get("/u/jun").html
-    assert sorted(re.findall(r"title-(\w+)", page)) == sorted(re.findall(r"reason-(\w+)", page)) == sorted(listed)
+    assert sorted(re.findall(r"title-(\w+)", page)) == sorted(re.findall(r"reason-(\w+)", page)) == sorted(listed_slugs)

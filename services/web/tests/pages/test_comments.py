@@ -39,10 +39,10 @@ def test_member_can_comment_and_reply(join: Join, services: BoardServices) -> No
 def test_a_comment_is_found_on_a_later_page(guest: Any, services: BoardServices) -> None:
     article = services.article()
     for number in range(250):
-        last = services.comment(article["id"], content=f"댓글 {number}.")
-    place = guest.get(f"/c/{last['id']}").location
-    assert place.startswith(f"/a/{article['id']}?after=") and place.endswith(f"#c{last['id']}")
-    assert "댓글 249." in guest.get(place).text  # Korean: "comment 249"
+        last_comment = services.comment(article["id"], content=f"댓글 {number}.")
+    url = guest.get(f"/c/{last_comment['id']}").location
+    assert url.startswith(f"/a/{article['id']}?after=") and url.endswith(f"#c{last_comment['id']}")
+    assert "댓글 249." in guest.get(url).text  # Korean: "comment 249"
 
 
 def test_a_refused_comment_keeps_its_text(join: Join, services: BoardServices) -> None:
@@ -92,11 +92,11 @@ def test_comment_resent_after_the_back_button_is_stored_once(join: Join, service
     assert len(services.now.comments[article["id"]]) == 2
 
 
-def follow(visitor: Any, place: str) -> str:
+def follow(visitor: Any, url: str) -> str:
     """Follow redirects until they reach an article's page, and return its URL."""
-    while not place.startswith("/a/"):
-        place = visitor.get(place).location
-    return place
+    while not url.startswith("/a/"):
+        url = visitor.get(url).location
+    return url
 
 
 def test_reply_is_shown_together_with_its_parent(guest: Any, services: BoardServices) -> None:
@@ -122,33 +122,44 @@ def test_member_can_delete_only_their_own_comment(join: Join, services: BoardSer
     path = f"/c/{comment['id']}/delete"
     assert join("jun_h").get(path).status == 403
     assert "이 댓글을 삭제할까요?" in minji.get(path).text  # Korean: "delete this comment?"
-    there = minji.post(path).location
-    assert there == f"/a/{article['id']}?deleted=1#deleted"
-    page = minji.get(there)
+    return_url = minji.post(path).location
+    assert return_url == f"/a/{article['id']}?deleted=1#deleted"
+    page = minji.get(return_url)
     assert "댓글을 삭제했습니다." in page.text and "실수" not in page.text  # Korean: "the comment was deleted"
 
 
 def test_deleting_a_comment_returns_to_its_place_in_the_thread(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
-    before = [services.comment(article["id"]) for _ in range(100)]
-    mine, answered, last = (services.comment(article["id"], writer_id=minji.id) for _ in range(3))
-    services.comment(article["id"], parent_id=answered["id"])
-    page = minji.get(minji.post(f"/c/{mine['id']}/delete").location)
-    places = [page.html.index(f'id="{element_id}"') for element_id in (f"c{before[-1]['id']}", "deleted", f"c{answered['id']}")]
-    assert places == sorted(places)
+    first_hundred = [services.comment(article["id"]) for _ in range(100)]
+    plain_comment, answered_comment, last_comment = (services.comment(article["id"], writer_id=minji.id) for _ in range(3))
+    services.comment(article["id"], parent_id=answered_comment["id"])
+    # The notice of the deletion (id="deleted") stands where the comment was, between its two neighbours.
+    page = minji.get(minji.post(f"/c/{plain_comment['id']}/delete").location)
+    positions = [
+        page.html.index(f'id="{element_id}"')
+        for element_id in (f"c{first_hundred[-1]['id']}", "deleted", f"c{answered_comment['id']}")
+    ]
+    assert positions == sorted(positions)
     # A comment with a reply stays as a placeholder, which itself says that it was deleted.
-    there = minji.post(f"/c/{answered['id']}/delete").location
-    assert there.endswith(f"#c{answered['id']}") and "삭제된 댓글입니다" in minji.get(there).text  # Korean: "deleted comment"
-    page = minji.get(minji.post(f"/c/{last['id']}/delete").location)
-    assert page.html.index('id="deleted"') > page.html.index(f'id="c{last["id"]}"')
+    return_url = minji.post(f"/c/{answered_comment['id']}/delete").location
+    assert (
+        return_url.endswith(f"#c{answered_comment['id']}") and "삭제된 댓글입니다" in minji.get(return_url).text
+    )  # Korean: "deleted comment"
+    # For the last comment, the notice stands at the end of the page.
+    page = minji.get(minji.post(f"/c/{last_comment['id']}/delete").location)
+    assert page.html.index('id="deleted"') > page.html.index(f'id="c{last_comment["id"]}"')
 
 
 def test_a_page_whose_comments_are_gone_leads_to_the_last_one(guest: Any, services: BoardServices) -> None:
     article = services.article()
-    *_, last, only = (services.comment(article["id"]) for _ in range(101))
-    page = guest.get(f"/c/{only['id']}").location
-    services.now.comments[article["id"]].remove(only)
-    assert follow(guest, guest.get(guest.get(page).location).location) == f"/a/{article['id']}#c{last['id']}"
+    *_, last_of_first_page, alone_on_second_page = (services.comment(article["id"]) for _ in range(101))
+    second_page_url = guest.get(f"/c/{alone_on_second_page['id']}").location
+    services.now.comments[article["id"]].remove(alone_on_second_page)
+    # The empty page redirects, in several steps, to the last comment that is left.
+    assert (
+        follow(guest, guest.get(guest.get(second_page_url).location).location)
+        == f"/a/{article['id']}#c{last_of_first_page['id']}"
+    )
 
 
 @pytest.mark.full
@@ -156,16 +167,17 @@ def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: B
     article = services.article()
     comments = [services.comment(article["id"])["id"] for _ in range(450)]
     path = f"/a/{article['id']}"
-    latest = re.search(r'href="([^"]+/latest)"', guest.get(path).html)
-    assert latest is not None
-    place = follow(guest, guest.get(latest[1]).location)
-    assert place.endswith(f"#c{comments[-1]}")
-    for page_begins in (400, 300, 200, 100):
-        earlier = re.search(r'rel="prev" href="([^"]+)"', guest.get(place).html)
-        assert earlier is not None and earlier[1] == f"/c/{comments[page_begins]}/before"
-        place = follow(guest, earlier[1])
-        assert place.endswith(f"#c{comments[page_begins - 1]}")
-    assert 'rel="prev"' not in guest.get(place).html
+    latest_link = re.search(r'href="([^"]+/latest)"', guest.get(path).html)
+    assert latest_link is not None
+    url = follow(guest, guest.get(latest_link[1]).location)
+    assert url.endswith(f"#c{comments[-1]}")
+    # Go back page by page. `/c/<id>/before` redirects to the comment before that one, which ends the previous page.
+    for first_index in (400, 300, 200, 100):
+        previous_link = re.search(r'rel="prev" href="([^"]+)"', guest.get(url).html)
+        assert previous_link is not None and previous_link[1] == f"/c/{comments[first_index]}/before"
+        url = follow(guest, previous_link[1])
+        assert url.endswith(f"#c{comments[first_index - 1]}")
+    assert 'rel="prev"' not in guest.get(url).html
     assert follow(guest, f"/c/{comments[99]}/before").endswith(f"#c{comments[98]}")
     assert follow(guest, f"/c/{comments[0]}/before") == f"{path}#comments"
 
@@ -181,8 +193,8 @@ def test_only_the_author_can_edit_a_comment(join: Join, services: BoardServices)
     assert path in minji.get(article_path).html and "실수</textarea>" in minji.get(path).html
     assert minji.post(path, content=" ").status == 422
     services.down = {"comment"}
-    kept = minji.post(path, form_at="/settings", content="고친 댓글", version=1)
-    assert kept.status == 422 and "고친 댓글</textarea>" in kept.html
+    outage_page = minji.post(path, form_at="/settings", content="고친 댓글", version=1)
+    assert outage_page.status == 422 and "고친 댓글</textarea>" in outage_page.html
     services.down = set()
     assert minji.post(path, content="고친 댓글", version=1).location == f"/c/{comment['id']}"
     page = minji.get(article_path)
@@ -196,7 +208,7 @@ def test_concurrent_edits_of_a_comment_do_not_overwrite_each_other(join: Join, s
     minji, article = join("minji"), services.article()
     path = f"/c/{services.comment(article['id'], writer_id=minji.id)['id']}"
     assert 'name="version" value="1"' in minji.get(f"{path}/edit").html
-    # Sent twice, it is one change.
+    # The same edit ("from the phone") sent twice is one change. Another edit ("from the laptop") of that version is a conflict.
     sent = [minji.post(f"{path}/edit", content="휴대폰에서 고침", version=1) for _ in range(2)]
     assert [page.location for page in sent] == [path, path]
     page = minji.post(f"{path}/edit", content="노트북에서 고침", version=1)

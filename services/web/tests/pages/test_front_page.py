@@ -14,25 +14,29 @@ from page_visitor import Visitor
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("blocks", "arriving"), [(False, 3), (True, 3), (True, 110)])
+@pytest.mark.parametrize(
+    ("is_blocking", "new_post_count"), [(False, 3), (True, 3), (True, 110)], ids=["no block", "block", "block and many new posts"]
+)
 def test_each_post_appears_on_exactly_one_page(
-    join: Callable[..., Visitor], services: BoardServices, blocks: bool, arriving: int
+    join: Callable[..., Visitor], services: BoardServices, is_blocking: bool, new_post_count: int
 ) -> None:
-    """Also if the reader `blocks` the author of every third post, and `arriving` new posts are written after the first page."""
+    """This holds if the reader blocks the author of every third post, and if new posts arrive after the first page was read."""
     minji, pest = join("minji"), join("pest")
     posts = [services.article(writer_id=7 if number % 3 else pest.id) for number in range(130)]
-    if blocks:
+    if is_blocking:
         minji.post("/u/pest/block", form_at="/u/pest")
-    pages, following = [], ["/"]  # `following` holds the link to the next page, or nothing after the last page.
-    while following:
-        html = minji.get(following[0].replace("&amp;", "&")).html
+    pages = []  # The ids of the posts on each page.
+    next_links = ["/"]  # The link to the next page, or nothing after the last page.
+    while next_links:
+        html = minji.get(next_links[0].replace("&amp;", "&")).html
         pages.append(re.findall(r'<li data-article="(\d+)"', html))
-        following = re.findall('href="([^"]+)" rel="next"', html)
+        next_links = re.findall('href="([^"]+)" rel="next"', html)
         assert ('class="news"' in html) == (len(pages) == 1)  # Only the first page announces new posts.
-        for _ in range(arriving if len(pages) == 1 else 0):
-            services.article()
-    wanted = [post["id"] for post in reversed(posts) if not blocks or post["writer_id"] != pest.id]
-    assert [post_id for page in pages for post_id in page] == wanted and max(map(len, pages)) == 25
+        if len(pages) == 1:
+            for _ in range(new_post_count):
+                services.article()
+    expected_ids = [post["id"] for post in reversed(posts) if not is_blocking or post["writer_id"] != pest.id]
+    assert [post_id for page in pages for post_id in page] == expected_ids and max(map(len, pages)) == 25
 
 
 @pytest.mark.parametrize("query", ["before=x", "below=x", "below=0"])

@@ -4,7 +4,8 @@
 (`settings.MODE`) fixes the mode; otherwise the mode stored in the database applies, and "" means that none was chosen.
 
 `join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services.
+`services` is an in-memory fake of the backend services. Its `boards`, like `board.boards`, are the sections of the forum.
+A site is public if it has BOARD_PUBLIC_URL. The first migration of a new public site stores the mode "club".
 """
 
 import os
@@ -41,7 +42,7 @@ def migrate(directory: Path, *arguments: str, **variables: str) -> list[str]:
     if arguments:
         return []
     with closing(sqlite3.connect(path)) as database:
-        return [found for (found,) in database.execute("SELECT mode FROM site")]
+        return [stored_mode for (stored_mode,) in database.execute("SELECT mode FROM site")]
 
 
 @pytest.mark.full
@@ -62,14 +63,15 @@ def test_local_board_that_becomes_public_later_gets_no_mode(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize(
-    ("fixed", "stored", "expected"), [("", "", ""), ("", "club", "club"), ("learner", "club", "learner"), ("club", "", "club")]
+    ("fixed_mode", "stored_mode", "expected"),
+    [("", "", ""), ("", "club", "club"), ("learner", "club", "learner"), ("club", "", "club")],
 )
 def test_mode_variable_overrides_the_stored_mode(
-    settings: Any, monkeypatch: pytest.MonkeyPatch, fixed: str, stored: str, expected: str
+    settings: Any, monkeypatch: pytest.MonkeyPatch, fixed_mode: str, stored_mode: str, expected: str
 ) -> None:
-    settings.MODE = fixed
-    monkeypatch.setattr(current, "site", Site(mode=stored))
-    assert (mode.fixed_mode(), mode.current_mode()) == (fixed, expected)
+    settings.MODE = fixed_mode
+    monkeypatch.setattr(current, "site", Site(mode=stored_mode))
+    assert (mode.fixed_mode(), mode.current_mode()) == (fixed_mode, expected)
 
 
 @pytest.mark.parametrize("is_for_staff", [False, True])
@@ -77,13 +79,18 @@ def test_public_learner_board_links_to_the_console_only_if_guests_may_open_it(
     guest: Visitor, settings: Any, is_for_staff: bool
 ) -> None:
     settings.MODE, settings.PUBLIC_URL, settings.PROXIES = "learner", URL, ["127.0.0.1"]
-    settings.CONSOLE_IS_PUBLIC, settings.KAFKA_IS_FOR_STAFF, settings.CONSOLE_IS_FOR_STAFF = False, True, is_for_staff
+    # These two are the defaults of a public site. Learner mode opens the console to guests all the same.
+    settings.CONSOLE_IS_PUBLIC = False
+    settings.KAFKA_IS_FOR_STAFF = True
+    # This one says that the operator has restricted the console to staff, which holds in learner mode too.
+    settings.CONSOLE_IS_FOR_STAFF = is_for_staff
     page = guest.get("/learn")
     assert page.status == 200 and ('href="/console"' in page.html) != is_for_staff
     assert guest.get("/console/outbox").status == (302 if is_for_staff else 200)
 
 
 def routes(patterns: list[Any], prefix: str = "") -> Iterator[str]:
+    """Yield every route of the URL configuration, such as "a/<int:article_id>"."""
     for pattern in patterns:
         route = prefix + str(pattern.pattern)
         yield from routes(pattern.url_patterns, route) if isinstance(pattern, URLResolver) else [route]
@@ -104,11 +111,14 @@ def test_no_page_of_a_club_mentions_kafka(join: Join, services: BoardServices, s
     paths = ["/nowhere", "/search?q=hike"]
     for route in routes(get_resolver().url_patterns):
         if not route.startswith(UNCHECKED_PREFIXES):
-            known = values | {"subject_id": comment["id"] if "comment/" in route else post["id"]}
-            paths.append("/" + re.sub(r"<(?:\w+:)?(\w+)>", lambda found, known=known: known.get(found[1], "1"), route))
+            placeholders = values | {"subject_id": comment["id"] if "comment/" in route else post["id"]}
+            # Replace each <converter:name> by the value for that name, or else by "1".
+            paths.append(
+                "/" + re.sub(r"<(?:\w+:)?(\w+)>", lambda match, placeholders=placeholders: placeholders.get(match[1], "1"), route)
+            )
 
     # Open every path as each visitor, first while all is well, then with lagging consumers and services that are down.
-    shown = set()
+    served_paths = set()
     for is_troubled in (False, True):
         if is_troubled:
             services.lag_ms, services.unsent, services.down = 60_000, 3, {"comment", "popular"}
@@ -117,8 +127,9 @@ def test_no_page_of_a_club_mentions_kafka(join: Join, services: BoardServices, s
             for path in paths:
                 response = visitor.client.get(path)
                 text = "" if response.streaming else response.content.decode(errors="replace")
-                # A random token may spell anything.
+                # The CSRF token is left out, because its random letters could spell one of the words.
                 assert not TECHNICAL.findall(re.sub(r'value="\w{64}"', "", text)), path
-                shown |= {path} if response.status_code == 200 else set()
-    assert {"/", f"/a/{post['id']}", "/settings", "/mod/system", "/mod/boards"} <= shown
+                if response.status_code == 200:
+                    served_paths.add(path)
+    assert {"/", f"/a/{post['id']}", "/settings", "/mod/system", "/mod/boards"} <= served_paths
     assert [visitor.get("/console/outbox").status for visitor in (guest, member, staff)] == [404, 404, 200]

@@ -7,6 +7,10 @@ are "paused" (unused) in a restored or copied site, so that a copy mails nobody.
 
 `join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
 `run_tasks()` stands in for the Celery worker.
+
+`smtp.load()` returns the server in use, or None, and `smtp.stored()` the saved one, even if it is paused. `smtp.is_tested()` says
+whether the server in use has accepted a test message. `server.up()` runs the test's server within a `with` block. In the form,
+`password_of_server` is the SMTP password, and leaving it empty means "keep the stored one".
 """
 
 import logging
@@ -46,17 +50,17 @@ class Chair:
     def __init__(self, visitor: Visitor, server: MailServer) -> None:
         self.visitor, self.server = visitor, server
 
-    def save(self, **changed: Any) -> Page:
-        """Submit the form with valid values, except for `changed`.
+    def save(self, **changes: Any) -> Page:
+        """Submit the form with valid values, except for `changes`.
 
         `password` is the chair's own, and `off="1"` turns mail off.
         """
-        typed = {"host": "127.0.0.1", "port": self.server.port, "encryption": smtp.PLAIN, "sender": "Club <club@example.org>"}
-        typed |= {"username": "club", "password_of_server": SECRET, "recipient": "chair@example.org", "password": PASSWORD}
-        return self.visitor.post("/mod/mail", **typed | changed)
+        fields = {"host": "127.0.0.1", "port": self.server.port, "encryption": smtp.PLAIN, "sender": "Club <club@example.org>"}
+        fields |= {"username": "club", "password_of_server": SECRET, "recipient": "chair@example.org", "password": PASSWORD}
+        return self.visitor.post("/mod/mail", **fields | changes)
 
     def reset_mails(self) -> int:
-        """Ask for a reset link, and return how many mails that brings."""
+        """Ask for a link to reset the chair's password, and return how many mails arrive. This shows whether mail works."""
         before = len(self.server.texts)
         Visitor().post("/forgot", "/login", name_or_email="chair")
         run_tasks()
@@ -66,13 +70,14 @@ class Chair:
 @pytest.fixture
 def chair(join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch) -> Iterator[Chair]:
     monkeypatch.setattr(smtp, "_has_stored", False)
-    found = Chair(join("chair", is_staff=True, language="en"), MailServer(password=SECRET))
+    new_chair = Chair(join("chair", is_staff=True, language="en"), MailServer(password=SECRET))
     User.objects.update(email="chair@example.org")
-    with found.server.up():
-        yield found
+    with new_chair.server.up():
+        yield new_chair
 
 
 def test_a_saved_server_sends_all_mail_until_it_is_turned_off(chair: Chair, guest: Visitor) -> None:
+    # The sign-up form asks for an email address only while the site can send mail.
     assert 'name="email"' not in guest.get("/signup").html and chair.reset_mails() == 0
     assert "has accepted the test message" in chair.visitor.get(chair.save().location).text
     assert "Mail works." in chair.server.texts[0] and smtp.is_tested() and 'name="email"' in guest.get("/signup").html
@@ -97,6 +102,7 @@ def test_other_processes_find_the_saved_server_and_pages_do_not_query_it(
 def test_the_page_about_the_system_says_that_mail_is_paused(chair):
     chair.save()
     subscriptions.skip_restored_mail()  # Runs after a backup is restored, and pauses the stored server.
+    # A finding is one line of the staff's page about the system's health.
     finding = system._mail()
     assert finding.state == "needs-attention" and finding.link[0].endswith("#mail")
 
@@ -105,6 +111,7 @@ def test_web_process_loads_the_saved_server_at_start(chair, monkeypatch):
     chair.save()
     monkeypatch.setattr(smtp, "_has_stored", False)
     monkeypatch.setattr("board_web.site.current.threading.Timer.start", lambda timer: None)
+    # The web process calls this at its start. The patch keeps it from scheduling the next reload.
     current.follow()
     assert smtp.is_configured()
 
@@ -122,10 +129,16 @@ def test_smtp_password_appears_in_no_page_log_or_table(chair: Chair, caplog: pyt
     caplog.set_level(logging.DEBUG, "board_web")
     pages = [chair.save(), chair.visitor.get("/mod/mail"), chair.save(sender="")]
     chair.server.refusals["DATA"] = f"554 no mail with {SECRET}"
+    # The last two pages could echo the password: the server's refusal, and the form that is shown again to a logged-out sender.
     pages += [chair.save(), Visitor().post("/mod/mail", "/login", host="kept.example.org", password_of_server=SECRET)]
     assert "554 no mail with …" in pages[-2].text and "kept.example.org" in pages[-1].html
-    kept = [*StoredServer.objects.values(), *(bytes(row.value) for row in OutboxEvent.objects.all()), smtp.load(), caplog.text]
-    assert SECRET not in str([kept, [page.html for page in pages]])
+    stored_data = [
+        *StoredServer.objects.values(),
+        *(bytes(row.value) for row in OutboxEvent.objects.all()),
+        smtp.load(),
+        caplog.text,
+    ]
+    assert SECRET not in str([stored_data, [page.html for page in pages]])
 
 
 def test_stored_password_is_reused_only_for_the_same_server_and_user(chair: Chair) -> None:
@@ -155,7 +168,7 @@ def test_number_of_test_messages_is_limited(chair: Chair, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize(
-    ("change", "refusals", "words"),
+    ("change", "refusals", "message"),
     [
         ({"password_of_server": "mistyped"}, {}, "refused the user name or the password"),
         ({"encryption": smtp.STARTTLS}, {}, "does not offer this encryption"),
@@ -177,17 +190,19 @@ def test_number_of_test_messages_is_limited(chair: Chair, monkeypatch: pytest.Mo
         ({"recipient": "nobody"}, {}, "Enter an address such as"),
     ],
 )
-def test_a_failure_is_explained_and_changes_nothing(chair: Chair, change: Any, refusals: Any, words: str) -> None:
+def test_a_failure_is_explained_and_changes_nothing(chair: Chair, change: Any, refusals: Any, message: str) -> None:
     chair.save()
-    before, chair.server.refusals = smtp.load(), refusals
+    saved_server = smtp.load()
+    chair.server.refusals = refusals
     page = chair.save(**{"sender": "typed@example.org"} | change)
-    assert page.status == 422 and words in page.text and smtp.load() == before and smtp.is_tested()
+    assert page.status == 422 and message in page.text and smtp.load() == saved_server and smtp.is_tested()
+    # The form keeps the typed sender, unless the case itself has replaced that field.
     assert "sender" in change or 'value="typed@example.org"' in page.html
 
 
 def test_password_is_rejected_for_an_unencrypted_remote_server(chair: Chair) -> None:
-    typed = {"host": "mail.invalid", "encryption": smtp.PLAIN, "username": "club", "password_of_server": SECRET}
-    assert "encryption" in server_form.ServerForm(typed, User.objects.get()).errors
+    fields = {"host": "mail.invalid", "encryption": smtp.PLAIN, "username": "club", "password_of_server": SECRET}
+    assert "encryption" in server_form.ServerForm(fields, User.objects.get()).errors
 
 
 def test_port_can_be_given_after_the_host_name(chair: Chair) -> None:
@@ -201,6 +216,7 @@ def test_an_untrusted_server_gets_no_password(
     chair.server = MailServer(password=SECRET)
     with chair.server.up(encryption, tmp_path / "server.pem"):
         assert "certificate is not trusted" in chair.save(encryption=encryption).text and chair.server.passwords == []
+        # Once the server's certificate is trusted, the same settings work.
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
         assert chair.save(encryption=encryption).status == 303 and chair.reset_mails() == 1
 
@@ -233,12 +249,14 @@ def test_a_server_that_is_down_or_unknown_is_named(chair: Chair) -> None:
 
 @pytest.mark.parametrize("how", ["restore", "LOCAL_URL", "PUBLIC_URL", "SESSION_COOKIE_NAME"])
 def test_restored_or_copied_board_sends_no_mail_until_staff_resume_it(chair: Chair, settings: Any, how: str) -> None:
+    """`how` is a restore from a backup, or the name of a setting whose new value shows that the site is a copy."""
     chair.save()
     if how == "restore":
         subscriptions.skip_restored_mail()
     else:
         setattr(settings, how, "http://localhost:18000" if how.endswith("URL") else "session_of_a_copy")
     assert smtp.load() is None and not smtp.is_tested() and chair.reset_mails() == 0
+    # A new cookie name has ended the chair's session. Saving the form again resumes mail.
     chair.visitor.post("/login", name="chair", password=PASSWORD)
     assert "Mail is paused" in chair.visitor.get("/mod/mail").text
     assert chair.save(password_of_server="").status == 303 and chair.reset_mails() == 1
@@ -254,16 +272,18 @@ def test_smtp_variables_override_the_stored_server_and_can_be_tested(
     chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     chair.save()
-    given = MailServer()
-    for name, value in given.environment.items():
+    configured_server = MailServer()
+    for name, value in configured_server.environment.items():
         monkeypatch.setenv(name, value)
     settings.SMTP, settings.DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
     page = chair.visitor.get("/mod/mail")
     assert "BOARD_SMTP_URL" in page.text and page.html.count(" disabled") == 5 and 'type="password"' not in page.html
     assert smtp.is_configured() and not smtp.is_tested()
-    with given.up():
+    # The form now only sends a test message to the variables' server, and changes nothing that is stored. The reset mail goes
+    # there too, so the chair's server gets none.
+    with configured_server.up():
         assert chair.save(password="", off="1").status == 303 and smtp.is_tested() and chair.reset_mails() == 0
-    assert len(given.texts) == 2 and len(chair.server.texts) == 1 and smtp.stored().port == chair.server.port
+    assert len(configured_server.texts) == 2 and len(chair.server.texts) == 1 and smtp.stored().port == chair.server.port
 
 
 def test_sender_variable_applies_to_the_stored_server(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
