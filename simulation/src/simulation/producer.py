@@ -105,10 +105,10 @@ class Lane:
         for _ in range(rng.randint(1, pace.records_max)):
             self._record_number += 1
             # Find the next key that hashes to this lane's partition.
-            while partition_for_key(key := f"{self.name}/{self._key}".encode(), self.producer.partitions) != self.index:
+            while partition_for_key(key := f"{self.name}/{self._key_number}".encode(), self.producer.partitions) != self.index:
                 self._key_number += 1
             filler = "x" * (rng.randint(0, pace.filler_max) if rng.randrange(pace.long_every) else pace.filler_long)
-            records.append((key, f"{self.name}/{self._number:06}|{filler}".encode()))
+            records.append((key, f"{self.name}/{self._record_number:06}|{filler}".encode()))
             self._key_number += 1
         batch = Batch(self.next_sequence, records)
         self.next_sequence += len(records)
