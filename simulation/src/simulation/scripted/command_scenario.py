@@ -1,7 +1,7 @@
 """Helpers for fault scripts that run `tinykraft rebalance` and `tinykraft decommission` against a simulated cluster.
 
-Besides the invariants of every run and those of `growing.durability`, these are checked after each command:
-- a broker that it reports as empty has no replica, and it reports a balanced cluster only when no reassignment is in progress
+Besides the invariants of every run and those of `growing.durability`, the helpers check that:
+- a broker that a command reports as empty has no replica, and a cluster that it reports as balanced has no reassignment
 - after a command has succeeded with all brokers up, the settings that the operator made by hand are as before
 - a command that refuses, or finds no such broker, has changed neither a partition nor a setting (`run_without_effect`)
 

@@ -1,7 +1,7 @@
 """Fetches records from partition leaders for the console consumer, in offset order within each partition.
 
-Invariant: a partition's position is the offset after the last record returned. Control batches are skipped, and so are aborted
-transactions with read_committed.
+A partition's position is the offset after the last record that was returned or skipped. Control batches are skipped, and so are
+aborted transactions with read_committed.
 """
 
 import time

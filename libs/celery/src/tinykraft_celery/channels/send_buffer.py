@@ -37,7 +37,7 @@ class SendBuffer:
         self._loop.start()
 
     def add(self, message: Callable[[], None]) -> None:
-        """Queue a message. If the buffer is full this blocks, or during an outage drops the oldest message."""
+        """Queue a message. If the buffer is full, wait up to WAIT_S (not during an outage), and then drop the oldest one."""
         if not self._wait_until(lambda: len(self._messages) < MESSAGES_MAX) and time.monotonic() >= self._warn_at:
             self._warn_at = time.monotonic() + LOG_EVERY_S
             log.warning("%d events and replies wait for the brokers; the oldest are dropped", MESSAGES_MAX)
