@@ -13,5 +13,5 @@ ALIASES = {
 }
 
 install(ALIASES)
-# With the current package in its place, `events.catalog` and `importlib.resources.files("board_events")` work as well.
+# With the current package in its place, `events.catalog` and `importlib.resources.files("events")` work as well.
 sys.modules[__name__] = board_events
