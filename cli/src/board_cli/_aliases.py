@@ -4,6 +4,7 @@ A key is "module:name" for a global name, "module:Class.name" for a method, or "
 """
 
 ALIASES = {
+    "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
     "board_cli.drills.view:ClusterView.__init__(tell)": "report",

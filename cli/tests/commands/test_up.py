@@ -129,3 +129,10 @@ def test_a_public_board_prints_the_link_for_its_first_staff_account(tmp_path, mo
     with path.open("w") as output, redirect_stdout(output):
         up._offer_setup_link(Terminal(), Layout(tmp_path, public_url=url))
     assert ("key=secret" in path.read_text()) == bool(url)
+
+
+@pytest.mark.full
+def test_supervisor_loads_no_http_or_valkey_client() -> None:
+    """The supervisor runs as long as the board, and these libraries would cost it 13 MB."""
+    program = "import sys, board_cli.commands.up; print(sorted({'requests', 'redis', 'cryptography'} & sys.modules.keys()))"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "[]\n"

@@ -10,9 +10,6 @@ import time
 from pathlib import Path
 from typing import Any
 
-from redis import RedisError
-
-from board_cli.clients import valkey
 from board_cli.deployment import containers
 from board_cli.deployment.purge_record import OVERDUE_SECONDS, Record, write_json
 from board_cli.terminal import Terminal
@@ -40,10 +37,22 @@ def note_purge(data: Path) -> None:
 def _write(data: Path, name: str, note: dict[str, Any]) -> None:
     try:
         if containers.helm_release():
-            url, password_file = valkey.server_urls(os.environ["VALKEY_URL"])[0], os.environ.get("VALKEY_PASSWORD_FILE", "")
-            with valkey.connect(url, password_file, valkey.TIMEOUT_SECONDS) as client:
-                client.set(KEY_PREFIX + name, json.dumps(note))
+            _write_to_valkey(name, note)
         else:
             write_json(data / "notes" / f"{name}.json", note)
-    except (OSError, RedisError) as error:
+    except OSError as error:
         Terminal(stderr=True).say(f"warning: /mod/system will not show this {name}: {error}")
+
+
+def _write_to_valkey(name: str, note: dict[str, Any]) -> None:
+    """Raises OSError if Valkey fails. The imports are here because the supervisor loads this module, and needs no redis."""
+    from redis import RedisError  # noqa: PLC0415 - see above
+
+    from board_cli.clients import valkey  # noqa: PLC0415 - see above
+
+    try:
+        url, password_file = valkey.server_urls(os.environ["VALKEY_URL"])[0], os.environ.get("VALKEY_PASSWORD_FILE", "")
+        with valkey.connect(url, password_file, valkey.TIMEOUT_SECONDS) as client:
+            client.set(KEY_PREFIX + name, json.dumps(note))
+    except RedisError as error:
+        raise OSError(str(error)) from error

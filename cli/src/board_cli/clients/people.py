@@ -1,16 +1,14 @@
 """Issues tokens and manages staff by running `manage.py` of the service that owns the accounts and the private signing key."""
 
 import json
-import subprocess
 from contextlib import closing
 from functools import cache
 
+from board_cli.clients.accounts_service import manage
 from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.services import SERVICES
 
-TIMEOUT_SECONDS = 60.0
 MINUTES_DEFAULT = 60
 STAFF = "board-staff"  # The user who creates the boards for `./board load` and for drills (failure experiments).
 
@@ -77,33 +75,5 @@ def revoke_staff(layout: Layout, name: str) -> None:
     manage(layout, "staff", "--revoke", "--", name)
 
 
-def setup_link(layout: Layout) -> str:
-    """Return a new link that creates the first staff account, or an empty string if there is staff. Raises CliError."""
-    return manage(layout, "setup_link").strip()
-
-
 def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
     return {person["id"]: person["token"] for person in json.loads(manage(layout, "tokens", *arguments)).values()}
-
-
-def manage(layout: Layout, command: str, *arguments: str) -> str:
-    """Run `manage.py` of the service that owns the accounts, and return its output. Raises CliError if it fails or times out."""
-    service = next(service for service in SERVICES.values() if service.keys)  # The one with the signing keys.
-    try:
-        done = subprocess.run(
-            layout.manage(command, *arguments),
-            cwd=layout.service_directory(service),
-            env=layout.service_env(service),
-            capture_output=True,
-            text=True,
-            timeout=TIMEOUT_SECONDS,
-            check=False,
-        )
-    except subprocess.TimeoutExpired as error:
-        raise CliError(
-            f"a command of {service.name} did not finish within {TIMEOUT_SECONDS:.0f} s; is the machine overloaded?"
-        ) from error
-    if done.returncode != 0:
-        why = (done.stderr.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
-        raise CliError(why)
-    return done.stdout

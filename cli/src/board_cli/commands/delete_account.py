@@ -3,7 +3,7 @@
 import argparse
 import sys
 
-from board_cli.clients.people import manage
+from board_cli.clients.accounts_service import manage
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM

@@ -2,7 +2,7 @@
 
 import argparse
 
-from board_cli.clients.people import manage
+from board_cli.clients.accounts_service import manage
 from board_cli.deployment.state import require_running
 from board_cli.terminal import Terminal
 

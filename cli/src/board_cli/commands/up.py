@@ -14,7 +14,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from board_cli.clients.people import setup_link
+from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment import address, kafka_clients, lock, membership, uploads_record
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
