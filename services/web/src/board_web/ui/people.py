@@ -50,9 +50,12 @@ def _blank_out(item: dict[str, Any]) -> None:
 
 def link(item: dict[str, Any]) -> SafeString:
     """Render the name of an item's author, linked to their page if they have one."""
-    if not item["has_page"]:
-        return format_html("{}", item["writer"])
-    return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", item["writer"]), item["writer"])
+    return _link_to(item["writer"]) if item["has_page"] else format_html("{}", item["writer"])
+
+
+@lru_cache(AVATARS_MAX)
+def _link_to(name: str) -> SafeString:
+    return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", name), name)
 
 
 @lru_cache(AVATARS_MAX)

@@ -80,6 +80,7 @@ COMMENT = (
 BOARD = ("id", "name_ko", "name_en", "reading")
 # The fields that determine how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
+_ID_PLACEHOLDER = "COMMENT_ID"
 Shown = tuple[tuple[str, Any], ...]  # A dict's items as a hashable tuple.
 
 
@@ -181,7 +182,26 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
         ("may_moderate", reader.is_staff),
     )
     arguments = ("time", time), ("replies_to", parent_link), ("earlier_parent_id", entry.earlier), ("reply_count", entry.replies)
-    return _render("pages/_comment.html", _hashable_fields(entry.comment, COMMENT) + permissions, arguments, language)
+    fields = (*_hashable_fields(entry.comment, COMMENT), ("permissions", permissions))
+    return _render("pages/_comment.html", fields, arguments, language)
+
+
+@register.simple_tag
+def comment_actions(comment_id: str, permissions: Shown) -> SafeString:
+    """Render a comment's buttons. They differ between comments only in the id, so one cached rendering serves all."""
+    html = _render("pages/_comment_actions.html", (("id", _ID_PLACEHOLDER), *permissions), (), _language())
+    return mark_safe(html.replace(_ID_PLACEHOLDER, str(int(comment_id))))  # noqa: S308 - a rendered template and a number
+
+
+# Each comment has these two texts. As filters they cost less than with `{% blocktranslate %}`.
+@register.filter
+def replies_label(count: int) -> str:
+    return ngettext("%(replies)s reply", "%(replies)s replies", count) % {"replies": count}
+
+
+@register.filter
+def collapse_label(name: str) -> str:
+    return _("Collapse the comment by %(name)s") % {"name": name}
 
 
 def _hashable_fields(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
