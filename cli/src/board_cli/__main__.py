@@ -32,6 +32,7 @@ PORT_BASE_HELP = (
     f"brokers N+{BROKER_PORT_OFFSET} and up"
 )
 
+SYNONYMS = {"start": "up", "stop": "down", "topics": "broker topics"}  # Likely guesses that no similar spelling would correct.
 # The sections of `--help`, the everyday commands first.
 COMMAND_GROUPS = {
     "run": ("up", "down", "status", "seed"),
@@ -290,7 +291,7 @@ def _run(words: list[str]) -> int:
         os.execv(tinykraft(), [tinykraft(), *words[1:]])
     parser, known = build_parser(), [command for group in COMMAND_GROUPS.values() for command in group]
     if name and not name.startswith("-") and name not in known:
-        similar = difflib.get_close_matches(name.lower(), known, n=1)
+        similar = [SYNONYMS[name]] if name in SYNONYMS else difflib.get_close_matches(name.lower(), known, n=1)
         hint = f"did you mean {similar[0]!r}?" if similar else f"{PROGRAM} --help lists the commands"
         parser.error(f"argument COMMAND: invalid choice: {name!r}; {hint}")
     arguments = parser.parse_args(words)
