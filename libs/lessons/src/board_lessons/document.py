@@ -14,7 +14,7 @@ OTHER_LANGUAGE = Text("[English](README.md)", "[한국어](README.ko.md)")
 INTRODUCTION = Text(
     "Kafka를 공부하며 적은 문장 열아홉 개입니다. 문장마다 먼저 답을 예상하고, 진짜 클러스터에서 눌러 보고, 왜 그런지 읽습니다. "
     "`./board up`으로 보드를 켠 다음 <http://127.0.0.1:8000/learn>을 여세요. 여기 적힌 훈련은 터미널에서도 할 수 있습니다.",
-    "These are nineteen sentences from somebody's notes on Kafka. For each, predict an answer, press a button that does it to "
+    "Each of the nineteen lessons tests one statement on Kafka. For each, predict an answer, press a button that does it to "
     "the real cluster, and read why. Start the board with `./board up` and open <http://127.0.0.1:8000/learn>. A shell can run "
     "the same drills.",
 )
