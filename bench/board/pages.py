@@ -25,7 +25,7 @@ from redis import Redis
 from rich.console import Console
 from running_board import EmbeddedBoard, embedded_board
 
-from bench.board import upkeep
+from bench.board import small_server, upkeep
 from bench.board.live_likes import likes_seen
 from bench.harness.usage import cpu_seconds, proportional_mb
 from bench.report import board_table
@@ -193,16 +193,23 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
     parser.add_argument(
         "--only",
-        choices=("reading", "upkeep", *parts()),
+        choices=("reading", "upkeep", "small-server", *parts()),
         help="upkeep: backup, restore, republish, purge and verify; the others are parts of reading, and are only printed",
     )
     parser.add_argument(
         "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
     )
+    parser.add_argument(
+        "--memory-limit", type=int, default=small_server.LIMIT_MB, metavar="MB", help="for small-server (default %(default)s)"
+    )
     parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
     options = parser.parse_args(argv)
     if not 0 < options.posts[0] < options.posts[1]:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
+    if options.only == "small-server":
+        rows = board_table.rows([small_server.measure(options.memory_limit)], small_server.BOUNDS)
+        board_table.report(small_server.TITLE, rows, write=False)
+        return 0
     if options.only in parts():
         part = parts()[options.only]
         board_table.report(TITLE, board_table.rows(measure_part(part, options.rounds), part.BOUNDS), write=False)
