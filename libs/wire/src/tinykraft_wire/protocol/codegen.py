@@ -43,6 +43,9 @@ class UnsupportedField(ValueError):
 
 def read_uvarint(buffer: Any, position: int) -> tuple[int, int]:
     """Read an unsigned varint of at most 32 bits, and return it with the position after it."""
+    first = buffer[position]
+    if first >= 0x80 and (second := buffer[position + 1]) < 0x80:  # Two bytes, as in the length of a small batch.
+        return first & 0x7F | second << 7, position + 2
     value = shift = 0
     for _ in range(UVARINT_BYTES_MAX):
         byte = buffer[position]
@@ -131,6 +134,7 @@ class Source:
         self.lines: list[str] = []
         self.fields: list[str] = []
         self.names: dict[str, Any] = {  # the globals of the generated function
+            "new": object.__new__,  # skips `__init__`, for code that assigns every field itself
             "read_uvarint": read_uvarint,
             "write_uvarint": write_uvarint,
             "take_elements": take_elements,
@@ -151,6 +155,10 @@ class Source:
         key = f"{hint}_{len(self.names)}"
         self.names[key] = value
         return key
+
+    def constant(self, value: Any) -> str:
+        """Return an expression for a value: a literal if there is one, which needs no lookup, or else a global."""
+        return repr(value) if value is None or type(value) in (bool, int, str, bytes) else self.name(value, "constant")
 
     def temporary(self, hint: str) -> str:  # returns a new name for a local variable
         self._temporaries += 1

@@ -1,6 +1,6 @@
 """Generates the Python function that decodes one version of a Kafka message or struct, from its declared fields.
 
-In the generated code, `b` is the buffer, `p` the position in it, and `o` the object being filled. `source.add(indent, code,
+In the generated code, `b` is the buffer, `p` the position in it, and nested structs are inlined. `source.add(indent, code,
 label)` appends a line, with the field name for errors, and `source.name` makes an object a global of that code. A field's `kind`
 is a type's name or a struct class. `flexible` versions (KIP-482) have varint lengths, and optional tagged fields at the end.
 """
@@ -19,47 +19,53 @@ def build_decoder(cls: type[Struct], version: int, flexible: bool) -> Any:
     """Return the cached decoder ``function(buffer, position, end) -> (instance, position)`` for this version."""
     key = (cls, version, flexible)
     if key not in _built:
-        _built[key] = _Decoder(cls, version, flexible).build()
+        source = Source(cls, version, "decode")
+        source.add(0, "def function(b, p, end):")
+        source.add(1, f"return {_Decoder(source, cls, version, flexible).emit(1)}, p")
+        _built[key] = source.compile()
     return _built[key]
 
 
 class _Decoder:
-    def __init__(self, cls: type[Struct], version: int, flexible: bool) -> None:
+    """Emits the code that reads one struct into the local variable `variable`."""
+
+    def __init__(self, source: Source, cls: type[Struct], version: int, flexible: bool) -> None:
+        self.source = source
         self.cls = cls
         self.version = version
         self.flexible = flexible
-        self.source = Source(cls, version, "decode")
+        self.variable = source.temporary("o")
 
-    def build(self) -> Any:
-        source = self.source
-        source.add(0, "def function(b, p, end):")
-        source.add(1, f"o = new({source.name(self.cls, 'cls')})")
-        source.names["new"] = self.cls.__new__  # skips `__init__`, because every field is assigned below
+    def emit(self, indent: int) -> str:
+        """Emit the whole struct, and return the name of its variable."""
+        self.source.add(indent, f"{self.variable} = new({self.source.name(self.cls, 'cls')})")
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
-        self._untagged(1, [f for f in present if f.tag is None])
+        self._untagged(indent, [f for f in present if f.tag is None])
         for field in self.cls.FIELDS:
             if field not in present or field.tag is not None:  # a tagged field may be absent from the bytes
-                self._default(field, f"o.{field.name}")
+                self._default(indent, field, f"{self.variable}.{field.name}")
         if self.flexible:
-            self._tagged([f for f in present if f.tag is not None])
-        source.add(1, "return o, p")
-        return source.compile()
+            self._tagged(indent, [f for f in present if f.tag is not None])
+        return self.variable
+
+    def _nested(self, indent: int, cls: type[Struct]) -> str:
+        return _Decoder(self.source, cls, self.version, self.flexible).emit(indent)
 
     def _label(self, field: Field) -> str:
         return f"{self.cls.__name__}.{field.name}"
 
-    def _default(self, field: Field, target: str) -> None:
+    def _default(self, indent: int, field: Field, target: str) -> None:
         """Emit the assignment of a field's default. It inlines `Field.default_value` to save a call."""
         source = self.source
         if field.default is not ...:  # `...` stands for a fresh list or struct
-            source.add(1, f"{target} = {source.name(field.default, 'default')}")
+            source.add(indent, f"{target} = {source.constant(field.default)}")
         elif field.kind == "array":
-            source.add(1, f"{target} = []")
+            source.add(indent, f"{target} = []")
         else:
             instance = source.temporary("made")
-            source.add(1, f"{target} = {instance} = new({source.name(field.kind, 'cls')})")
+            source.add(indent, f"{target} = {instance} = new({source.name(field.kind, 'cls')})")
             for inner in field.kind.FIELDS:
-                self._default(inner, f"{instance}.{inner.name}")
+                self._default(indent, inner, f"{instance}.{inner.name}")
 
     def _untagged(self, indent: int, fields: list[Field]) -> None:
         """Emit reads of the fields in order. Adjacent fixed-size fields share one `struct.unpack_from`."""
@@ -72,18 +78,19 @@ class _Decoder:
             if fixed_fields:
                 self._fixed(indent, fixed_fields)
             if index < len(fields):
-                self._value(indent, fields[index], f"o.{fields[index].name}")
+                self._value(indent, fields[index], f"{self.variable}.{fields[index].name}")
                 index += 1
 
     def _fixed(self, indent: int, fields: list[Field]) -> None:
         source, layout = self.source, fixed_struct(fields)
         label = self._label(fields[0])
-        targets = ", ".join(f"o.{field.name}" for field in fields) + ("," if len(fields) == 1 else "")
+        targets = ", ".join(f"{self.variable}.{field.name}" for field in fields) + ("," if len(fields) == 1 else "")
         source.add(indent, f"{targets} = {source.name(layout.unpack_from, 'unpack')}(b, p)", label)
         source.add(indent, f"p += {layout.size}", label)
         for field in fields:
             if field.kind == "uuid":
-                source.add(indent, f"o.{field.name} = read_uuid(o.{field.name})", self._label(field))
+                target = f"{self.variable}.{field.name}"
+                source.add(indent, f"{target} = read_uuid({target})", self._label(field))
 
     def _value(self, indent: int, field: Field, target: str) -> None:
         """Emit a read of one value of any kind into `target`."""
@@ -95,16 +102,15 @@ class _Decoder:
         elif isinstance(field.kind, str):
             self._length_prefixed(indent, field.kind, self.version in field.nullable, target, label)
         else:
-            decoder = source.name(build_decoder(field.kind, self.version, self.flexible), "decode")
             if self.version in field.nullable:
                 marker = source.temporary("m")
                 source.add(indent, f"{marker} = b[p]", label)
                 source.add(indent, "p += 1", label)
                 # A byte before the struct marks null: 0 in a tagged field, and a negative int8 elsewhere.
                 source.add(indent, f"if {marker} {'> 127' if field.tag is None else '== 0'}: {target} = None", label)
-                source.add(indent, f"else: {target}, p = {decoder}(b, p, end)", label)
-            else:
-                source.add(indent, f"{target}, p = {decoder}(b, p, end)", label)
+                source.add(indent, "else:", label)
+                indent += 1
+            source.add(indent, f"{target} = {self._nested(indent, field.kind)}", label)
 
     def _length(self, indent: int, kind: str, label: str) -> str:
         """Emit a read of a length: a varint (plus one) in flexible versions, else two bytes for strings and four for the rest."""
@@ -155,8 +161,9 @@ class _Decoder:
             source.add(indent, f"p += {size} * {length}", label)
             return
         items, item = source.temporary("items"), source.temporary("item")
-        source.add(indent, f"{items} = []", label)
-        source.add(indent, f"for _ in range({length}):", label)
+        source.add(indent, f"{target} = {items} = []", label)
+        source.add(indent, f"while {length}:", label)  # most arrays are short, and a `range` takes time to create
+        source.add(indent + 1, f"{length} -= 1", label)
         if element == "uuid":
             source.add(indent + 1, "if end - p < 16: raise IndexError", label)  # `codec` reports it as a truncated message
             source.add(indent + 1, f"{item} = read_uuid(bytes(b[p:p + 16]))", label)
@@ -164,34 +171,35 @@ class _Decoder:
         elif isinstance(element, str):
             self._length_prefixed(indent + 1, element, nullable=False, target=item, label=label)
         else:
-            decoder = source.name(build_decoder(element, self.version, self.flexible), "decode")
-            source.add(indent + 1, f"{item}, p = {decoder}(b, p, end)", label)
+            item = self._nested(indent + 1, element)
         source.add(indent + 1, f"{items}.append({item})", label)
-        source.add(indent, f"{target} = {items}", label)
 
-    def _tagged(self, fields: list[Field]) -> None:
+    def _tagged(self, indent: int, fields: list[Field]) -> None:
         """Emit reads of the tagged fields at the end, which have ascending tags and a size each. Unknown ones are skipped."""
         source, label = self.source, f"{self.cls.__name__}'s tagged fields"
-        source.add(1, "count = b[p]", label)
-        source.add(1, "p += 1", label)
-        source.add(1, "if count:", label)
-        source.add(2, "if count > 127: count, p = read_uvarint(b, p - 1)", label)
-        source.add(2, f"take_elements(count, 2, end - p, {label!r})", label)  # a tag and a size take at least 2 bytes
-        source.add(2, "last = -1", label)
-        source.add(2, "for _ in range(count):", label)
-        for name in ("tag", "size"):
-            source.add(3, f"{name} = b[p]", label)
-            source.add(3, f"if {name} < 128: p += 1", label)
-            source.add(3, f"else: {name}, p = read_uvarint(b, p)", label)
-        source.add(3, f"if tag <= last or size > end - p: refuse_length({label!r}, size, end - p)", label)
+        count, tag, size, last, start, whole = map(source.temporary, ("count", "tag", "size", "last", "start", "whole"))
+        source.add(indent, f"{count} = b[p]", label)
+        source.add(indent, "p += 1", label)
+        source.add(indent, f"if {count}:", label)
+        source.add(indent + 1, f"if {count} > 127: {count}, p = read_uvarint(b, p - 1)", label)
+        source.add(indent + 1, f"take_elements({count}, 2, end - p, {label!r})", label)  # a tag and a size take at least 2 bytes
+        source.add(indent + 1, f"{last} = -1", label)
+        source.add(indent + 1, f"while {count}:", label)
+        indent += 2
+        source.add(indent, f"{count} -= 1", label)
+        for name in (tag, size):
+            source.add(indent, f"{name} = b[p]", label)
+            source.add(indent, f"if {name} < 128: p += 1", label)
+            source.add(indent, f"else: {name}, p = read_uvarint(b, p)", label)
+        source.add(indent, f"if {tag} <= {last} or {size} > end - p: refuse_length({label!r}, {size}, end - p)", label)
         # `end` is narrowed to the field's end while the field is read. `whole` keeps the real end, and `last` the previous tag.
-        source.add(3, "last, start, whole = tag, p, end", label)
-        source.add(3, "end = p + size", label)
+        source.add(indent, f"{last}, {start}, {whole} = {tag}, p, end", label)
+        source.add(indent, f"end = p + {size}", label)
         for number, field in enumerate(fields):
-            source.add(3, f"{'el' if number else ''}if tag == {field.tag}:", label)
-            self._value(4, field, f"o.{field.name}")
-            source.add(4, f"if p != end: refuse_length({self._label(field)!r}, size, p - start)", label)
-        source.add(3, "p, end = end, whole", label)  # moves past the field, even if its tag is unknown
+            source.add(indent, f"{'el' if number else ''}if {tag} == {field.tag}:", label)
+            self._value(indent + 1, field, f"{self.variable}.{field.name}")
+            source.add(indent + 1, f"if p != end: refuse_length({self._label(field)!r}, {size}, p - {start})", label)
+        source.add(indent, f"p, end = end, {whole}", label)  # moves past the field, even if its tag is unknown
 
 
 def fixed_code(kind: str) -> Any:

@@ -1,8 +1,9 @@
 """Generates the Python function that encodes one version of a Kafka message or struct, from its declared fields.
 
-In the generated code, `o` is the object, `parts` the list of output buffers, and `out` the last of them. `source.add(indent,
-code, label)` appends a line, with the field name for errors, and `source.name` makes an object a global of that code. A field's
-`kind` is a type's name or a struct class. `flexible` versions (KIP-482) have varint lengths, and tagged fields at the end.
+In the generated code, `parts` is the list of output buffers and `out` the last of them, and nested structs are inlined.
+`source.add(indent, code, label)` appends a line, with the field name for errors, and `source.name` makes an object a global of
+that code. A field's `kind` is a type's name or a struct class. `flexible` versions (KIP-482) have varint lengths, and tagged
+fields at the end.
 """
 
 import struct
@@ -19,7 +20,11 @@ def build_encoder(cls: type[Struct], version: int, flexible: bool) -> Any:
     """Return the cached encoder ``function(instance, parts)`` for this version."""
     key = (cls, version, flexible)
     if key not in _built:
-        _built[key] = _Encoder(cls, version, flexible).build()
+        source = Source(cls, version, "encode")
+        source.add(0, "def function(o, parts):")
+        source.add(1, "out = parts[-1]")
+        _Encoder(source, cls, version, flexible, "o").emit(1)
+        _built[key] = source.compile()
     return _built[key]
 
 
@@ -31,24 +36,32 @@ def holds_records(kind: Any) -> bool:
 
 
 class _Encoder:
-    def __init__(self, cls: type[Struct], version: int, flexible: bool) -> None:
+    """Emits the code that writes the struct in the local variable `variable`."""
+
+    def __init__(self, source: Source, cls: type[Struct], version: int, flexible: bool, variable: str) -> None:
+        self.source = source
         self.cls = cls
         self.version = version
         self.flexible = flexible
-        self.source = Source(cls, version, "encode")
+        self.variable = variable
 
-    def build(self) -> Any:
-        source = self.source
-        source.add(0, "def function(o, parts):")
-        source.add(1, "out = parts[-1]")
+    def emit(self, indent: int) -> None:
         for field in self.cls.FIELDS:
             if self.version not in field.versions and not field.ignorable:  # only an ignorable value may be dropped silently
-                self._refuse_if_set(field)
+                self._refuse_if_set(indent, field)
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
-        self._untagged([f for f in present if f.tag is None])
+        self._untagged(indent, [f for f in present if f.tag is None])
         if self.flexible:
-            self._tagged([f for f in present if f.tag is not None])
-        return source.compile()
+            self._tagged(indent, [f for f in present if f.tag is not None])
+
+    def _nested(self, indent: int, cls: type[Struct], value: str, label: str) -> None:
+        variable = self.source.temporary("o")
+        self.source.add(indent, f"{variable} = {value}", label)
+        _Encoder(self.source, cls, self.version, self.flexible, variable).emit(indent)
+
+    def _of(self, field: Field) -> str:
+        """Return the expression for a field's value."""
+        return f"{self.variable}.{field.name}"
 
     def _label(self, field: Field) -> str:
         return f"{self.cls.__name__}.{field.name}"
@@ -56,16 +69,18 @@ class _Encoder:
     def _differs(self, field: Field, value: str) -> str:
         """Return an expression that tests whether `value` differs from the field's default. Structs are compared inline."""
         if isinstance(field.kind, str) or field.nullable is not NEVER:  # anything but a struct that cannot be null
-            default = self.source.name(field.default_value(), "default")
-            return f"({value} is not {default} and {value} != {default})"
+            default = self.source.constant(field.default_value())
+            # Comparing UUIDs calls Python code, which a test of identity saves.
+            return f"({value} is not {default} and {value} != {default})" if field.kind == "uuid" else f"{value} != {default}"
         return "(" + " or ".join(self._differs(inner, f"{value}.{inner.name}") for inner in field.kind.FIELDS) + ")"
 
-    def _refuse_if_set(self, field: Field) -> None:
+    def _refuse_if_set(self, indent: int, field: Field) -> None:
         """Emit a check that raises if a field that this version lacks is set. An array that is None also counts as unset."""
-        is_set = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
-        self.source.add(1, f"if {is_set}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
+        value, label = self._of(field), self._label(field)
+        is_set = self._differs(field, value) + (f" and {value} is not None" if field.kind == "array" else "")
+        self.source.add(indent, f"if {is_set}: refuse_field({label!r}, {self.version})", label)
 
-    def _untagged(self, fields: list[Field]) -> None:
+    def _untagged(self, indent: int, fields: list[Field]) -> None:
         """Emit writes of the fields in order. Adjacent fixed-size fields share one `struct.pack`."""
         index = 0
         while index < len(fields):
@@ -74,11 +89,11 @@ class _Encoder:
                 fixed_fields.append(fields[index])
                 index += 1
             if fixed_fields:
-                values = ", ".join(self._fixed_value(field.kind, f"o.{field.name}") for field in fixed_fields)
+                values = ", ".join(self._fixed_value(field.kind, self._of(field)) for field in fixed_fields)
                 pack = self.source.name(fixed_struct(fixed_fields).pack, "pack")
-                self.source.add(1, f"out += {pack}({values})", self._label(fixed_fields[0]))
+                self.source.add(indent, f"out += {pack}({values})", self._label(fixed_fields[0]))
             if index < len(fields):
-                self._value(1, fields[index], f"o.{fields[index].name}")
+                self._value(indent, fields[index], self._of(fields[index]))
                 index += 1
 
     @staticmethod
@@ -96,16 +111,13 @@ class _Encoder:
         elif isinstance(field.kind, str):
             self._length_prefixed(indent, field.kind, nullable, value, label)
         else:
-            encoder = source.name(build_encoder(field.kind, self.version, self.flexible), "encode")
             if nullable:
                 # A byte precedes a nullable struct: 1 if it is present. Null is 0 in a tagged field, and -1 (255) elsewhere.
                 source.add(indent, f"if {value} is None: out.append({255 if field.tag is None else 0})", label)
                 source.add(indent, "else:", label)
                 indent += 1
                 source.add(indent, "out.append(1)", label)
-            source.add(indent, f"{encoder}({value}, parts)", label)
-            if holds_records(field.kind):  # the nested encoder may have started a new buffer
-                source.add(indent, "out = parts[-1]", label)
+            self._nested(indent, field.kind, value, label)
 
     def _length(self, indent: int, kind: str, length: str, label: str) -> None:
         source = self.source
@@ -142,7 +154,7 @@ class _Encoder:
     def _records(self, indent: int, value: str, label: str) -> None:
         """Emit a write of record batches. They become buffers of their own, so that they are not copied."""
         source, length = self.source, self.source.temporary("n")
-        source.add(indent, f"if isinstance({value}, (list, tuple)):", label)
+        source.add(indent, f"if isinstance({value}, {source.constant((list, tuple))}):", label)
         source.add(indent + 1, f"{length} = sum(map(len, {value}))", label)
         self._length(indent + 1, "records", length, label)
         source.add(indent + 1, f"parts.extend({value})", label)
@@ -173,30 +185,25 @@ class _Encoder:
         elif isinstance(element, str):
             self._length_prefixed(indent + 1, element, nullable=False, value=item, label=label)
         else:
-            encoder = source.name(build_encoder(element, self.version, self.flexible), "encode")
-            source.add(indent + 1, f"{encoder}({item}, parts)", label)
-            if holds_records(element):
-                source.add(indent, "out = parts[-1]", label)
+            self._nested(indent + 1, element, item, label)
 
-    def _tagged(self, fields: list[Field]) -> None:
+    def _tagged(self, indent: int, fields: list[Field]) -> None:
         """Emit writes of the tagged fields that differ from their defaults, in the order of their tags."""
         source = self.source
-        if not fields:
-            source.add(1, "out.append(0)")  # the count of tagged fields
-            return
-        source.add(1, "tags = []")  # each field is encoded into a buffer of its own, because its size must precede it
+        count_at, outer = source.temporary("count_at"), source.temporary("outer")
+        if fields:
+            source.add(indent, f"{count_at} = len(out)")
+        # No message declares a tag above 127, so the count of tagged fields and each tag take one byte.
+        source.add(indent, "out.append(0)")
         for field in sorted(fields, key=lambda field: field.tag or 0):
+            assert not holds_records(field.element or field.kind), "a tagged field must fit into one buffer"
             label = self._label(field)
-            source.add(1, f"if {self._differs(field, f'o.{field.name}')}:", label)
-            source.add(2, "out = bytearray()", label)
-            source.add(2, f"tags.append(({field.tag}, out))", label)
-            source.add(2, "parts, outer = [out], parts", label)  # nested encoders write to `parts[-1]`, so swap `parts` too
-            self._value(2, field, f"o.{field.name}")
-            source.add(2, "parts = outer", label)
-        source.add(1, "out = parts[-1]")
-        # No message declares a tag above 127, so the count and each tag take one byte.
-        source.add(1, "out.append(len(tags))")
-        source.add(1, "for tag, body in tags:")
-        source.add(2, "out.append(tag)")
-        source.add(2, "write_uvarint(out, len(body))")
-        source.add(2, "out += body")
+            source.add(indent, f"if {self._differs(field, self._of(field))}:", label)
+            source.add(indent + 1, f"out[{count_at}] += 1", label)
+            source.add(indent + 1, f"out.append({field.tag})", label)
+            # The field is encoded into a buffer of its own, because its size must precede it.
+            source.add(indent + 1, f"{outer}, out = out, bytearray()", label)
+            self._value(indent + 1, field, self._of(field))
+            source.add(indent + 1, f"write_uvarint({outer}, len(out))", label)
+            source.add(indent + 1, f"{outer} += out", label)
+            source.add(indent + 1, f"out = {outer}", label)

@@ -101,7 +101,7 @@ def _compile_constructor(cls: type[Struct]) -> Any:
     Its global `_d_NAME` is the field's default. A declared default of `...` asks for a new list or struct in each instance, and
     `_d_NAME` is then the factory.
     """
-    namespace: dict[str, Any] = {}
+    namespace: dict[str, Any] = {"_new": object.__new__}
     parameters, body = [], []
     for field in cls.FIELDS:
         name = field.name
@@ -114,10 +114,21 @@ def _compile_constructor(cls: type[Struct]) -> Any:
             is_nullable = field.nullable.first <= field.nullable.last  # the range of versions that allow null is not empty
             sentinel = f"_d_{name}" if is_nullable else "None"  # marks an omitted argument; None cannot if it is a valid value
             parameters.append(f"{name}={sentinel}")
-            body.append(f" self.{name} = {name} if {name} is not {sentinel} else _d_{name}()")
+            body += [f" if {name} is {sentinel}:", *_new_default(field, namespace), f" self.{name} = {name}"]
     star = ", *, " if parameters else ""
     source = f"def __init__(self{star}{', '.join(parameters)}):\n" + ("\n".join(body) or " pass")
     exec(source, namespace)  # noqa: S102 - made of our own declarations
     constructor = namespace["__init__"]
     cls.__init__ = constructor  # type: ignore[method-assign]
     return constructor
+
+
+def _new_default(field: Field, namespace: dict[str, Any]) -> list[str]:
+    """Return the lines that create a field's default list or struct. A flat struct is filled without calling its constructor."""
+    name = field.name
+    if field.kind == "array":
+        return [f"  {name} = []"]
+    if any(inner.default is ... for inner in field.kind.FIELDS):
+        return [f"  {name} = _d_{name}()"]
+    namespace |= {f"_d_{name}__{inner.name}": inner.default for inner in field.kind.FIELDS}
+    return [f"  {name} = _new(_d_{name})", *(f"  {name}.{inner.name} = _d_{name}__{inner.name}" for inner in field.kind.FIELDS)]

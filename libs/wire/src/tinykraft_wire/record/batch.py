@@ -40,6 +40,7 @@ _HEADER = struct.Struct(">qiibIhiqqqhii")  # the fields of `BatchHeader`
 _LENGTH = struct.Struct(">qi")  # base offset, batch length
 _START = struct.Struct(">qii")  # base offset, batch length, leader epoch
 _ATTRIBUTES = struct.Struct(">H")
+_new_tuple = tuple.__new__  # Creates a named tuple as `_make` does, without a call of Python code.
 
 
 class TimestampType(IntEnum):
@@ -78,8 +79,8 @@ class BatchHeader(NamedTuple):
     records_count: int
 
     def placed(self, base_offset: int, leader_epoch: int) -> "BatchHeader":
-        """Return a copy with another base offset and leader epoch. It is about three times as fast as `_replace`."""
-        return BatchHeader._make((base_offset, self.batch_length, leader_epoch, *self[3:]))
+        """Return a copy with another base offset and leader epoch. It is several times as fast as `_replace`."""
+        return _new_tuple(BatchHeader, (base_offset, self.batch_length, leader_epoch, *self[3:]))
 
     @property
     def size(self) -> int:
@@ -132,7 +133,7 @@ def read_header(buffer: Buffer, offset: int = 0) -> BatchHeader:
     """Read the header that starts at `offset`. Raises CorruptBatch if it is truncated or not of message format 2."""
     if len(buffer) - offset < HEADER_SIZE:
         raise CorruptBatch(f"{len(buffer) - offset} bytes are not a record batch: its header alone has {HEADER_SIZE}")
-    header = BatchHeader._make(_HEADER.unpack_from(buffer, offset))
+    header = _new_tuple(BatchHeader, _HEADER.unpack_from(buffer, offset))
     if header.magic != MAGIC:
         raise CorruptBatch(f"a record batch has magic {header.magic}, only {MAGIC} is supported")
     if header.batch_length < HEADER_SIZE - LOG_OVERHEAD:
@@ -183,10 +184,10 @@ def iter_batches(buffer: Buffer) -> Iterator[tuple[BatchHeader, memoryview]]:
     position, end = 0, len(view)
     while end - position >= HEADER_SIZE:
         header = read_header(view, position)
-        if position + header.size > end:
+        start, position = position, position + header.batch_length + LOG_OVERHEAD
+        if position > end:
             return
-        yield header, view[position : position + header.size]
-        position += header.size
+        yield header, view[start:position]
 
 
 def iter_headers(buffer: Buffer) -> Iterator[tuple[BatchHeader, int]]:
