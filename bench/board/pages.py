@@ -62,7 +62,7 @@ BOUNDS = {
     "round trips to Valkey for an article from read-view": 1,
     "round trips to Valkey for 20 articles from read-view": 1,
     "pages that are sent again though nothing has changed": 0,
-    "like to number on another page, p50, s": 0.4,
+    "like to number on another page, p50, s": 0.2,
     "like to number on another page, p99, s": 1.0,
     "start, x one without web": 1.6,
     "memory of the largest web process, MB": 90,

@@ -23,7 +23,7 @@ RATE, SECONDS_A_ROUND, SECONDS_MAX = 50, 4, 20
 AUTHORS, WRITERS = 8, 16
 TIMEOUT_SECONDS = 60.0
 P50, P99 = "comment to the author's badge, p50, s", "comment to the author's badge, p99, s"
-BOUNDS = {P99: 1.0}
+BOUNDS = {P99: 0.5}
 
 
 class Author:

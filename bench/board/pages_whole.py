@@ -23,7 +23,7 @@ SETTLE_SECONDS, IDLE_SECONDS = 25, 24
 ROUNDS_MAX = 3
 MEMORY, IDLE = "memory of the whole board after use, MB", "CPU of the idle board, % of a core"
 START = "start, x one without fork servers, search and notification"
-BOUNDS = {MEMORY: 450, IDLE: 3, START: 1}
+BOUNDS = {MEMORY: 450, IDLE: 1.5, START: 1}
 UP = "import sys; from board_cli.__main__ import main; sys.exit(main())"
 UP_BASELINE = f"""
 from board_cli.processes import parenthood

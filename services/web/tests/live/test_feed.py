@@ -8,6 +8,7 @@ each Kafka broker is up.
 import asyncio
 import json
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -56,6 +57,7 @@ def send_update(client: Redis, channel: str, **news: Any) -> None:
 @pytest.mark.full
 def test_changes_within_an_interval_are_sent_as_one_message(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 2)
+    monkeypatch.setattr(module, "SHORTEST_SECONDS", 2)
 
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer, feed.viewer(0) as other:
@@ -71,6 +73,20 @@ def test_changes_within_an_interval_are_sent_as_one_message(play: Callable[[Scen
             assert await next_message(viewer) == {"brokers": {"1": True, "2": False}, "articles": articles}
 
     play(scenario)
+
+
+@pytest.mark.parametrize(("viewers", "seconds"), [(1, 0.05), (100, 0.2), (400, 0.5)])
+def test_the_pause_between_messages_grows_with_the_viewers_and_while_one_is_behind(viewers: int, seconds: float) -> None:
+    async def scenario() -> None:
+        feed = Feed(viewers)
+        with ExitStack() as stack:
+            opened = [stack.enter_context(feed.viewer(0)) for _ in range(viewers)]
+            for viewer in opened:
+                assert feed._pause_seconds() == module.INTERVAL_SECONDS
+                await viewer.next()
+            assert feed._pause_seconds() == pytest.approx(seconds)
+
+    asyncio.run(scenario())
 
 
 def test_many_changes_are_split_over_several_messages(play: Callable[[Scenario], None], monkeypatch: Any) -> None:

@@ -1,8 +1,8 @@
 """Subscribes to live updates in Valkey once per process, and broadcasts them to the open pages (viewers).
 
-Updates come from the read-view service, this service's worker and the notification service. Viewers get at most one message every
-INTERVAL_SECONDS. It is the same for all, except for a member's notification count (badge). Updates missed while Valkey is down
-are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
+Updates come from the read-view service, this service's worker and the notification service. A first update is sent at once, and
+those that follow closely share a message. It is the same for all, except for a member's notification count (badge). Updates
+missed while Valkey is down are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
 """
 
 import asyncio
@@ -31,7 +31,8 @@ SILENCE_SECONDS = 5.0
 CLUSTER_CHANNEL = "board_web:cluster"
 _POSTS_CHANNEL = "read_view:news"
 CHANNELS = (_POSTS_CHANNEL, VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
-INTERVAL_SECONDS = 0.5
+# The pause between two messages grows with the viewers, since each costs a write, from SHORTEST_SECONDS up to INTERVAL_SECONDS.
+SHORTEST_SECONDS, SECONDS_PER_VIEWER, INTERVAL_SECONDS = 0.05, 0.002, 0.5
 RETRY_SECONDS = 1.0
 # The most posts in one message; the rest follow in the next. There are many while read-view catches up.
 ARTICLES_MAX = 200
@@ -58,6 +59,11 @@ class Viewer:
         self.member_id = member_id
         self.badge_changed = asyncio.Event()
         self._messages: asyncio.Queue[bytes | None] = asyncio.Queue(MESSAGES_MAX)
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether a message still waits to be sent."""
+        return not self._messages.empty()
 
     async def next(self) -> bytes | None:
         """Return the next message, or None if the stream must end."""
@@ -89,7 +95,7 @@ class Feed:
         self._unsent: dict[str, None] = {}  # The ids of the posts that changed since the last message, as an ordered set.
         self._has_update_for_all = False
         self._unsent_badges: set[Viewer] = set()
-        self._sent_at = 0.0
+        self._pause_until = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
@@ -172,13 +178,19 @@ class Feed:
     def _broadcast_soon(self, *, to_all: bool = True) -> None:
         self._has_update_for_all |= to_all
         if self._timer is None:
-            wait = max(0.0, self._sent_at + INTERVAL_SECONDS - time.monotonic())
+            wait = max(0.0, self._pause_until - time.monotonic())
             self._timer = asyncio.get_running_loop().call_later(wait, self._broadcast)
+
+    def _pause_seconds(self) -> float:
+        # At the highest rate, a viewer whose stream stalls for one second would reach MESSAGES_MAX.
+        if any(viewer.is_behind for viewer in self._viewers):
+            return INTERVAL_SECONDS
+        return min(INTERVAL_SECONDS, max(SHORTEST_SECONDS, SECONDS_PER_VIEWER * len(self._viewers)))
 
     def _broadcast(self) -> None:
         """Send the pending changes. If only badges have changed, only the viewers with those badges get a message."""
         self._timer = None
-        self._sent_at = time.monotonic()
+        self._pause_until = time.monotonic() + self._pause_seconds()
         article_ids = list(islice(self._unsent, ARTICLES_MAX))
         articles = self._changes.of(article_ids)
         message = self._message(articles)
