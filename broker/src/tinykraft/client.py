@@ -47,6 +47,7 @@ class _Link(asyncio.BufferedProtocol):
         self.transport: asyncio.Transport | None = None
         self._owner = owner
         self._scratch = memoryview(bytearray(SCRATCH_BYTES))
+        self._reads_into_scratch = True
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = transport  # type: ignore[assignment]
@@ -57,11 +58,12 @@ class _Link(asyncio.BufferedProtocol):
 
     def get_buffer(self, sizehint: int) -> memoryview:
         room = self.exchange.room  # The buffer of a partly received response, if any; reading into it saves a copy.
+        self._reads_into_scratch = room is None
         return self._scratch if room is None else room
 
     def buffer_updated(self, nbytes: int) -> None:
         try:
-            if self.exchange.room is None:
+            if self._reads_into_scratch:
                 self.exchange.receive(self._scratch[:nbytes])
             else:
                 self.exchange.filled(nbytes)

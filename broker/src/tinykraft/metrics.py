@@ -31,7 +31,8 @@ class Summary:
 
     def observe(self, value: int) -> None:
         self.sum += value
-        self.buckets[_bucket(value)] += 1
+        shift = value.bit_length() - 4  # The top four bits (8 to 15) select one of the 8 buckets of the value's power of two.
+        self.buckets[value if shift <= 0 else shift * 8 + (value >> shift)] += 1
 
     def rotate(self) -> None:
         """Start a new period, and drop the one before the previous."""
@@ -51,11 +52,6 @@ class Summary:
         return {quantile: _largest(bisect_left(seen, math.ceil(float(quantile) * seen[-1]))) for quantile in QUANTILES}
 
 
-def _bucket(value: int) -> int:
-    shift = value.bit_length() - 4  # The top four bits (8 to 15) select one of the 8 buckets of the value's power of two.
-    return value if shift <= 0 else shift * 8 + (value >> shift)
-
-
 def _largest(bucket: int) -> int:
     """Return the largest value that falls into a bucket."""
     shift = max(bucket // 8 - 1, 0)
@@ -71,13 +67,15 @@ class ApiMetrics:
         self.queued_ms, self.total_ms, self.bytes = Summary(), Summary(), 0
 
     def observe(self, queued_ms: int, total_ms: int, size: int) -> None:
-        """Record an answered request. This is a hot path, and most take under 1 ms, so those go straight into bucket 0."""
+        """Record an answered request. This is a hot path, and most times are under 1 ms, so those go straight into bucket 0."""
         self.bytes += size
         if total_ms:
             self.total_ms.observe(total_ms)
-            self.queued_ms.observe(queued_ms)
         else:
             self.total_ms.buckets[0] += 1
+        if queued_ms:
+            self.queued_ms.observe(queued_ms)
+        else:
             self.queued_ms.buckets[0] += 1
 
 

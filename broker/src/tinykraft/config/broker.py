@@ -6,7 +6,7 @@ import posixpath
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from tinykraft.config.definitions import (
@@ -438,8 +438,8 @@ class BrokerConfig:
     def listeners(self) -> list[Endpoint]:
         return [_endpoint("listeners", text) for text in self.value("listeners")]
 
-    @property
-    def controller_listener_names(self) -> tuple[str, ...]:
+    @cached_property
+    def controller_listener_names(self) -> tuple[str, ...]:  # Every Fetch asks for it, and it cannot change at run time.
         return tuple(name.upper() for name in self.value("controller.listener.names"))
 
     @property

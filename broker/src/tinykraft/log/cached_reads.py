@@ -6,6 +6,7 @@ records of a response are read only while they are sent (`file_slice`).
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
 from tinykraft.log.open_files import OpenFiles
@@ -37,20 +38,18 @@ class CachedReads:
         """Whether the disk was waited for since `run` was called."""
         return bool(self._read)
 
-    def run(self, look: Callable[[], T], found: Callable[[T], None]) -> None:
+    def run(self, look: Callable[[], T], found: Callable[[T], None], *, is_retry: bool = False) -> None:
         """Call `look`, which reads the log, and pass its result to `found`: at once, or when all that it reads is cached.
 
         `look` is run again after each cache miss, so it must have no side effects.
         """
-        self._read.clear()
-        self._try(look, found)
-
-    def _try(self, read: Callable[[], T], found: Callable[[T], None]) -> None:
+        if not is_retry:
+            self._read.clear()
         self._files.cached_reads = self  # While this is set, every read of a log file goes through `pread` below.
         try:
-            result = read()
+            result = look()
         except NotCached as missing:
-            self._wait_for(missing, lambda: self._try(read, found))
+            self._wait_for(missing, partial(self.run, look, found, is_retry=True))
             return
         finally:
             self._files.cached_reads = None

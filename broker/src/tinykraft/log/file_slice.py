@@ -46,6 +46,14 @@ class FileSlice:
         """Read the whole slice, blocking on the disk, for callers inside the broker. Raises ReadError if that fails."""
         return self.file().pread(self._length, self.position)
 
+    def read_cached(self) -> bytes | None:
+        """Return the bytes if the page cache has them all. After an error this returns None too, and sending reports it."""
+        try:
+            data = self.file().pread_cached(self._length, self.position)
+        except (OSError, StaleSlice):
+            return None
+        return data if len(data) == self._length else None
+
     def read_soon(self, count: int, done: OnDone) -> None:
         """Load the first `count` bytes into the page cache on a worker thread. Raises StaleSlice if the file has changed."""
         self._file.storage.read_soon(self.file(), count, self.position, done)

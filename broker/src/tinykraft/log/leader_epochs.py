@@ -68,9 +68,10 @@ class LeaderEpochs:
         An epoch ends where the next one begins, and the latest one ends at `log_end_offset`. If `epoch` is older than all known
         ones, it is returned itself. The result is (-1, -1) if `epoch` is -1 or newer than all known ones, or if none is known.
         """
-        if epoch == UNDEFINED_EPOCH or not self.entries or epoch > self.latest:
+        latest = self.latest
+        if epoch == UNDEFINED_EPOCH or epoch > latest or not self.entries:
             return UNDEFINED_EPOCH, UNDEFINED_OFFSET
-        if epoch == self.latest:
+        if epoch == latest:
             return epoch, log_end_offset
         below = [number for number, (known, _) in enumerate(self.entries) if known <= epoch]
         if not below:

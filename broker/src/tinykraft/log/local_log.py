@@ -471,7 +471,7 @@ class LocalLog:
             raise self._unreadable(error) from error
 
     def aborted_in_slice(self) -> list[AbortedTransaction]:
-        return self.aborted_among(self._reader.sliced)
+        return self.aborted_among(self._reader.sliced) if self.has_transactions else []
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap `offsets`, in the order of their markers."""

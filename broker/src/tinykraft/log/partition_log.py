@@ -102,7 +102,7 @@ class PartitionLog(LocalLog):
             self._write(placed, buffers, now_ms)
             return AppendInfo(placed.base_offset, placed.last_offset, now_ms)
         self._write(placed, patch(batch, placed.base_offset, leader_epoch), now_ms)
-        return AppendInfo(placed.base_offset, placed.last_offset, -1)
+        return AppendInfo(placed.base_offset, self.log_end_offset - 1, -1)
 
     def append_as_follower(self, buffer: Buffer, *, contiguous: bool = False) -> AppendInfo:
         """Write the leader's batches unchanged, with their offsets and epochs. An incomplete last one is ignored.
@@ -170,7 +170,7 @@ class PartitionLog(LocalLog):
     def _is_due(self, header: BatchHeader, size: int, now_ms: int) -> bool:
         """Return whether `size` bytes that end with this batch must go into a new segment."""
         config = self.config
-        return self.active.should_roll(
+        return self.segments[-1].should_roll(
             header,
             header.last_offset,
             size,
@@ -201,7 +201,7 @@ class PartitionLog(LocalLog):
         try:
             if self.before_append is not None:
                 self.before_append()
-            self.active.append(headers, buffers)
+            self.segments[-1].append(headers, buffers)
         except OSError as error:
             self._retry_with_reserve(error, sum(map(len, buffers)), partial(self._append_again, headers, buffers))
         self.log_end_offset = headers[-1].next_offset
@@ -228,7 +228,4 @@ class PartitionLog(LocalLog):
 
     def last_stable_offset(self, high_watermark: int) -> int:
         """Return the offset below which every transaction has ended with a marker that is below the high watermark."""
-        transactions = self.producers.transactions
-        transactions.replicated(high_watermark)
-        first = transactions.first_unstable_offset
-        return high_watermark if first is None else min(high_watermark, max(first, self.log_start_offset))
+        return self.producers.transactions.last_stable_offset(high_watermark, self.log_start_offset)

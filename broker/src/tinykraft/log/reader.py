@@ -61,7 +61,7 @@ class LogReader:
         segment, position = found
         end, next_offset = self._end_position(segment, upper_offset, log_end_offset)
         limit = min(end, position + max(0, max_bytes))
-        if segment.is_suspect(position, limit):  # These bytes had a read error before, so stop in front of them.
+        if segment.suspect and segment.is_suspect(position, limit):  # Stop in front of bytes that had a read error before.
             limit = max(position, segment.suspect.start)
         if limit < end:
             # Not everything fits: end at the last batch boundary within the limit.
@@ -75,7 +75,7 @@ class LogReader:
             return None
         self._cache_end(next_offset, segment, end)
         self.sliced = range(offset, next_offset)
-        if segment.is_suspect(position, end):
+        if segment.suspect and segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
         return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
 
@@ -128,7 +128,7 @@ class LogReader:
         """Return the segment and position of the batch that holds `offset`, or of the next one; None past the log's end."""
         known = self._ends.get(offset)
         # A cached position at the end of a sealed segment is of no use: the batch is in a later segment.
-        if known is not None and (known[1] < known[0].size or known[0] is self._segments[-1]):
+        if known is not None and (known[0] is self._segments[-1] or known[1] < known[0].size):
             return known
         number = max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
         while number < len(self._segments):

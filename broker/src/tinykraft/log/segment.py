@@ -147,7 +147,7 @@ class Segment:
             return first.base_offset > self.base_offset and last_offset - self.base_offset > RELATIVE_OFFSET_MAX
         if self.log.size + size > segment_bytes:
             return True
-        began = self.first_batch_timestamp()
+        began = self.first_batch_timestamp() if self.first_timestamp is None else self.first_timestamp
         # The age is measured between record timestamps. The clock is used only if the segment's first batch has none.
         waited = first.max_timestamp - began if began >= 0 else now_ms - self.created_ms
         # Also roll if the first batch is from the future, as after a clock was set back; Apache Kafka would wait for the clock.
@@ -158,9 +158,9 @@ class Segment:
             or began_in_the_future
             or last_offset - self.base_offset > RELATIVE_OFFSET_MAX
             # An entry of the offset index has 8 bytes.
-            or self.offset_index.size_bytes + 8 > index_bytes
+            or (self.offset_index.count + 1) * 8 > index_bytes
             # An entry of the time index has 12 bytes. There must be room for two, because `seal` adds one more.
-            or self.time_index.size_bytes + 24 > index_bytes
+            or (self.time_index.count + 2) * 12 > index_bytes
         )
 
     def first_batch_timestamp(self) -> int:

@@ -61,6 +61,14 @@ class Transactions:
             return self._unreplicated[0][0]
         return first
 
+    def last_stable_offset(self, high_watermark: int, log_start_offset: int) -> int:
+        """Return the offset below which every transaction has ended with a marker that is below the high watermark."""
+        if not (self.open or self._unreplicated):
+            return high_watermark
+        self.replicated(high_watermark)
+        first = self.first_unstable_offset
+        return high_watermark if first is None else min(high_watermark, max(first, log_start_offset))
+
     def end(self, producer_id: int, offset: int, *, committed: bool) -> AbortedTransaction | None:
         """Apply the marker at `offset`. Return the index entry if it aborts a transaction that has records in this partition."""
         first_offset = self.open.pop(producer_id, None)

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import (
     CODEC_MASK,
+    CONTROL_FLAG,
     HEADER_SIZE,
     LOG_APPEND_TIME_FLAG,
     LOG_OVERHEAD,
@@ -220,9 +221,9 @@ def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules)
         raise InvalidRecord(
             f"the batch declares {header.records_count} records and a last offset delta of {header.last_offset_delta}"
         )
-    if header.is_control:
+    if header.attributes & CONTROL_FLAG:
         raise InvalidRecord("clients are not allowed to write control records")
-    if header.codec > ZSTD:
+    if header.attributes & CODEC_MASK > ZSTD:
         raise InvalidRecord(f"unknown compression codec {header.codec}")
     if header.producer_id != NO_PRODUCER_ID and header.base_sequence < 0:
         raise InvalidRecord(f"the sequence number {header.base_sequence} of producer {header.producer_id} is negative")

@@ -209,9 +209,10 @@ class ReplicaFetcher:
 
     def _send(self) -> None:
         """Send the next Fetch. If every partition is left out, send nothing until one of them may be fetched again."""
-        for timer in (self._timer, self._hold):
-            if timer is not None:
-                timer.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._hold is not None:
+            self._hold.cancel()
         self._timer = self._hold = None
         if self._closed or self._in_flight:
             return
@@ -221,8 +222,12 @@ class ReplicaFetcher:
             self._asks_for_nothing = not self._asks_for_nothing
             self._changed.update(dict.fromkeys(filter(self._is_fetchable, self._partitions)))
         due = self._partitions if self._session_id == NO_SESSION else self._changed
-        self._pause_while_rebuilding(due)
-        self._leave_out_unflushed(due)
+        for key in due:
+            partition = self._partitions[key]
+            if partition.log.is_rebuilding_producers or partition.is_flush_due:  # Both are rare.
+                self._pause_while_rebuilding(due)
+                self._leave_out_unflushed(due)
+                break
         has_admitted = self.throttled.throttle.is_on and self._apply_throttle(due)
         left_out = len(self._paused_until) + len(self._flushing) + len(self.throttled.waiting)
         if left_out == len(self._partitions):
@@ -264,7 +269,8 @@ class ReplicaFetcher:
         topics: dict[UUID, FetchTopic] = {}
         is_full = self._asks_for_nothing
         for key in changed:
-            dropped.pop(key, None)
+            if dropped:
+                dropped.pop(key, None)
             partition = self._partitions[key]
             position = (
                 partition.log.log_end_offset,
@@ -325,8 +331,10 @@ class ReplicaFetcher:
             for data in topic.partitions:
                 self._take(topic.topic_id, data)
                 if data.records and (partition := self._partitions.get((topic.topic_id, data.partition_index))) is not None:
-                    to_flush |= partition.is_flush_due
-                    busy |= not partition.is_flush_due
+                    if partition.is_flush_due:
+                        to_flush = True
+                    else:
+                        busy = True
         if to_flush and not busy:
             # Every partition that got records must be fsynced before it acknowledges them: give the fsyncs a moment.
             self._leave_out_unflushed(self._changed)
@@ -350,19 +358,18 @@ class ReplicaFetcher:
         """Apply one partition's part of a response: back off after an error, truncate if the log diverged, or else append."""
         key = (topic_id, data.partition_index)
         partition, request = self._partitions.get(key), self._sent_positions.get(key)
-        if partition is None or request is None or key in self._paused_until or key in self._flushing:
+        if partition is None or request is None:
             return
+        if (self._paused_until and key in self._paused_until) or (self._flushing and key in self._flushing):
+            return  # Testing for emptiness first saves hashing the topic id, which is Python code.
         self._changed[key] = None
         offset, _, _, epoch, was_full = request
-        if partition.is_leader or partition.leader_epoch != epoch or partition.log.log_end_offset != offset:
+        if partition.leader is not None or partition.leader_epoch != epoch or partition.log.log_end_offset != offset:
             # The response is stale: the partition's role, leader epoch or log changed while the request was in flight.
             return
-        code = error_of(data.error_code)
         try:
-            if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-                self._out_of_range(partition, data)
-            elif code is not ErrorCode.NONE:
-                self._pause(key, partition, code.name, self._backoff_ms(key, code))
+            if data.error_code:
+                self._on_error(key, partition, data)
             elif data.diverging_epoch.epoch >= 0:
                 end = DivergingEpoch(data.diverging_epoch.epoch, data.diverging_epoch.end_offset)
                 partition.truncate(end)
@@ -376,14 +383,21 @@ class ReplicaFetcher:
                     # The leader has no older records to compare the rest of our log with, so that may have diverged too.
                     partition.restart_at(data.log_start_offset)
             else:
-                assert not isinstance(data.records, list | tuple)
-                self._next_backoff_ms.pop(key, None)
+                if self._next_backoff_ms:
+                    self._next_backoff_ms.pop(key, None)
                 self._append(partition, data.records or b"", data)  # type: ignore[arg-type]
         except KafkaError as error:
             # If the disk has just become full, retry soon: producers are blocked until the next fetch tells the leader so.
             rest_ms = SKEW_REST_MS if self.is_disk_full() and not was_full else None
             self._pause(key, partition, f"{error.code.name}: {error.message}", rest_ms)
         self.on_fetched(partition)
+
+    def _on_error(self, key: Key, partition: Partition, data: PartitionData) -> None:
+        code = error_of(data.error_code)
+        if code is ErrorCode.OFFSET_OUT_OF_RANGE:
+            self._out_of_range(partition, data)
+        else:
+            self._pause(key, partition, code.name, self._backoff_ms(key, code))
 
     def _append(self, partition: Partition, records: Buffer, data: PartitionData) -> None:
         if partition.continues_older_copy and may_have_missed_tombstones(partition, records, self._clock.wall_ms()):

@@ -41,6 +41,7 @@ class FollowerSession:
         "_try_complete",
         "_unchecked",
         "fetched_ms",
+        "is_waiting",
         "replica_id",
         "unread",
     )
@@ -53,6 +54,7 @@ class FollowerSession:
         # When the next recheck is due, and the partitions that this round of rechecks has not reached yet.
         self._recheck_ms: int | None = None
         self._unchecked: list[PartitionKey] = []
+        self.is_waiting = False
         # The callbacks of the waiting fetch: one makes it read again, the other completes it with what it has.
         self._try_complete: Callable[[], None] | None = None
         self._complete: Callable[[], None] | None = None
@@ -79,15 +81,13 @@ class FollowerSession:
 
     # The fetch that is waiting for records (long polling).
 
-    @property
-    def is_waiting(self) -> bool:
-        return self._try_complete is not None
-
     def wait(self, look: Callable[[], None], answer: Callable[[], None]) -> None:
         self._try_complete, self._complete = look, answer
+        self.is_waiting = True
 
     def leave(self) -> None:
         self._try_complete = self._complete = None
+        self.is_waiting = False
 
     def wake(self) -> None:
         """Make the waiting fetch, if any, read again, since there may now be enough for a response."""

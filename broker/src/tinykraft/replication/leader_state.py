@@ -43,7 +43,8 @@ class Follower:
         A follower at the leader's end is caught up now. Under constant traffic it may never be there, so one that has reached the
         end as of its previous fetch counts as caught up at the time of that fetch.
         """
-        self.end_quiet()
+        if self.quiet is not None:
+            self.end_quiet()
         if offset >= leader_end:
             self.caught_up_ms = max(self.caught_up_ms, now_ms)
         elif offset >= self.leader_end_at_fetch:
@@ -149,9 +150,10 @@ class PartitionLeader:
         if self.is_under_minimum(min_insync_replicas):
             return current
         smallest = leader_end
-        maximal = self.maximal_isr
         for replica, follower in self.followers.items():
-            if follower.log_end_offset < smallest and (replica in maximal or self._is_about_to_join(replica, leader_end, now_ms)):
+            if follower.log_end_offset < smallest and (
+                replica in self.image.isr or replica in self.maximal_isr or self._is_about_to_join(replica, leader_end, now_ms)
+            ):
                 smallest = follower.log_end_offset
         return max(current, smallest)
 

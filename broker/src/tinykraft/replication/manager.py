@@ -292,7 +292,8 @@ class ReplicaManager:
         follower.is_disk_full = fetch.is_disk_full
         if partition.advance(now):
             self._purgatory.progressed(partition)
-        partition.complete_deletions()
+        if partition.deletions:
+            partition.complete_deletions()
         if fetch.replica_id in leader.image.isr:
             # Producers would otherwise wait replica.lag.time.max.ms for a follower that cannot take their records.
             if fetch.is_disk_full and (shrunk := leader.shrunk_isr(partition.log.log_end_offset, now)) is not None:

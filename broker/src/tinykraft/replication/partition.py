@@ -67,6 +67,8 @@ class Limits:
 class Partition:
     """One replica. `eligible(broker id, broker epoch)` says whether the metadata allows a replica in an ISR."""
 
+    leader_epoch: int  # That of `image`, or NO_EPOCH without one.
+
     def __init__(
         self,
         topic: str,
@@ -86,8 +88,11 @@ class Partition:
         self.log = log
         self.limits = limits
         self.image: PartitionImage | None = None  # Its leader, replicas and ISR according to the metadata.
+        self.leader_epoch = NO_EPOCH
         self.leader: PartitionLeader | None = None  # The leader's state; None unless this node leads.
         self.high_watermark = min(high_watermark, log.log_end_offset)
+        # Whether the leader has raised the high watermark since `purgatory` last woke the consumers.
+        self.has_advanced = False
         # For a follower: how many committed records it lacks, according to the leader's last response.
         self.lag = 0
         # For a follower: whether it has records from an earlier leader epoch, and has not caught up in this one.
@@ -120,7 +125,8 @@ class Partition:
             session.changed(self._keys)
         if self.leader is not None:
             for follower in self.leader.followers.values():
-                follower.end_quiet()
+                if follower.quiet is not None:
+                    follower.end_quiet()
 
     def fetched_by(self, session: FollowerSession) -> None:
         """Make `session` the one to notify of changes. The previous one may still be alive, and must read the partition again."""
@@ -136,7 +142,7 @@ class Partition:
         `told` is the high watermark and the log start offset that the follower was last sent.
         """
         leader, replica_id = self.leader, session.replica_id
-        if leader is None or replica_id not in leader.isr or self.sessions.get(replica_id) is not session:
+        if leader is None or replica_id not in leader.image.isr or self.sessions.get(replica_id) is not session:
             return
         follower = leader.followers[replica_id]
         has_all = offset == follower.log_end_offset == self.log.log_end_offset
@@ -161,7 +167,7 @@ class Partition:
 
     def lead(self, image: PartitionImage, now_ms: int) -> None:
         """Become the leader in the epoch of `image`, or apply a change within the current epoch. `now_ms` is monotonic."""
-        before, self.image = self.image, image
+        before, self.image, self.leader_epoch = self.image, image, image.leader_epoch
         self._may_complete_move = False
         self.mark()
         if self.leader is not None and before is not None and before.leader_epoch == image.leader_epoch:
@@ -182,7 +188,7 @@ class Partition:
             has_records = self.log.log_start_offset < self.log.log_end_offset
             self.continues_older_copy = has_records and self.log.epochs.latest < image.leader_epoch
             self.lag = 0
-        self.image = image
+        self.image, self.leader_epoch = image, image.leader_epoch
         self._may_complete_move = bool(image.adding or image.removing) and not self.is_in_isr
         self.leader, self.held_from = None, NEVER
         self.mark()
@@ -190,7 +196,7 @@ class Partition:
 
     def close(self) -> None:
         """Give up any role and fail the waiting requests, because the partition is removed from this node."""
-        self.image, self.leader = None, None
+        self.image, self.leader, self.leader_epoch = None, None, NO_EPOCH
         self.mark()
         self._fail_waiting()
 
@@ -199,10 +205,6 @@ class Partition:
         self.produces.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.flushes.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.deletions.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-
-    @property
-    def leader_epoch(self) -> int:
-        return self.image.leader_epoch if self.image is not None else NO_EPOCH
 
     @property
     def is_leader(self) -> bool:
@@ -305,7 +307,7 @@ class Partition:
         )
         if after == self.high_watermark or (after := min(after, self.flushed_offset)) <= self.high_watermark:
             return False
-        self.high_watermark = after
+        self.high_watermark, self.has_advanced = after, True
         if not self.log.is_rebuilding_producers:
             self.log.producers.transactions.replicated(after)  # Lets the last stable offset pass the committed markers.
         self.mark()
@@ -385,7 +387,8 @@ class Partition:
     def take_from_leader(self, records: Buffer, high_watermark: int, log_start_offset: int) -> None:
         """Append the leader's records and adopt its high watermark and log start. Raises KafkaError if the append fails."""
         if records:
-            self._make_room_for_first_batch(records)
+            if self.log.log_start_offset == self.log.log_end_offset:
+                self._make_room_for_first_batch(records)
             self.log.append_as_follower(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
         if not self.lag:
@@ -400,10 +403,9 @@ class Partition:
 
         This corresponds to Kafka's ``Partition.appendRecordsToFollowerOrFutureReplica``.
         """
-        if self.log.log_start_offset == self.log.log_end_offset:
-            first, _ = next(iter_batches(records), (None, None))
-            if first is not None and first.base_offset < self.log.log_end_offset < first.next_offset:
-                self.restart_at(first.base_offset)
+        first, _ = next(iter_batches(records), (None, None))
+        if first is not None and first.base_offset < self.log.log_end_offset < first.next_offset:
+            self.restart_at(first.base_offset)
 
     def truncate(self, end: DivergingEpoch) -> None:
         """Truncate to where this log and the leader's may still agree, given the leader's end offset of an epoch.

@@ -7,7 +7,7 @@ new one, which may name more partitions. One timer serves the timeouts of all Pr
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.replication.follower_session import FollowerSession
-from tinykraft.replication.partition import Partition
+from tinykraft.replication.partition import Partition, Waiter
 from tinykraft.replication.waiting import SWEEP_MS, OnResponse, ProduceWaiters
 
 # After a reassignment, followers that have not fetched the partition are hurried at this interval, this many times.
@@ -39,15 +39,20 @@ class Purgatory:
             self._sweep_timer.cancel()
 
     def appended(self, partition: Partition) -> None:
-        """Wake the followers after an append, and also producers and consumers: a leader alone in the ISR commits at once."""
+        """Wake the followers after an append, and also producers and consumers if a leader alone in the ISR has committed it."""
         partition.mark()  # Have the followers' fetch sessions read this partition again.
         if partition.leader is not None and partition.leader.followers:
             self._wake_soon(self._woken_followers, partition)
-        self.progressed(partition)
+        if partition.has_advanced:
+            self.progressed(partition)
+        elif partition.produces:
+            partition.complete_produces()  # They fail if min.insync.replicas was raised above the size of the ISR.
 
     def progressed(self, partition: Partition) -> None:
         """Complete Produce requests and wake consumers, because the high watermark may have moved or the ISR has changed."""
-        partition.complete_produces()
+        partition.has_advanced = False
+        if partition.produces or partition.commits:
+            partition.complete_produces()
         if partition.consumers:
             self._wake_soon(self._woken_consumers, partition)
         if self._followers_serve_consumers and partition.is_leader:
@@ -103,11 +108,18 @@ class Purgatory:
         """Wake each follower session and each consumer fetch once, even if several of its partitions have changed."""
         consumers, self._woken_consumers = self._woken_consumers, {}
         followers, self._woken_followers = self._woken_followers, {}
-        for session in {session: None for partition in followers for session in partition.sessions.values()}:
+        sessions: dict[FollowerSession, None] = {}
+        for partition in followers:
+            for session in partition.sessions.values():
+                sessions[session] = None
+        for session in sessions:
             session.wake()
         for partition in followers if self._waiting else ():
             self.hurry_followers(partition)
-        for waiter in {waiter: None for partition in consumers for waiter in partition.take_consumers()}:
+        waiters: dict[Waiter, None] = {}
+        for partition in consumers:
+            waiters |= partition.take_consumers()
+        for waiter in waiters:
             waiter()
 
     def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnResponse) -> None:

@@ -14,41 +14,40 @@ SWEEP_MS = 100
 OnResponse = Callable[[ErrorCode], None]
 
 
-class ProduceWaiters:
-    """The requests of one partition that wait for the same kind of offset. Each has a callback that takes an error code."""
+class ProduceWaiters(deque[tuple[int, int, OnResponse]]):
+    """The requests of one partition that wait for the same kind of offset. Each has a callback that takes an error code.
 
-    __slots__ = ("_entries",)
+    An entry is (offset to reach, deadline, callback), in the order of arrival. The offsets ascend, except that an idempotent
+    producer's retry has the offset of its original batch. Such an entry also waits for those in front of it.
+    """
 
-    def __init__(self) -> None:
-        # (offset to reach, deadline, callback), in the order of arrival. The offsets ascend, except that an idempotent producer's
-        # retry has the offset of its original batch. Such an entry also waits for those in front of it.
-        self._entries: deque[tuple[int, int, OnResponse]] = deque()
-
-    def __len__(self) -> int:
-        return len(self._entries)
+    __slots__ = ()
 
     def add(self, end_offset: int, deadline_ms: int, answer: OnResponse) -> None:
-        self._entries.append((end_offset, deadline_ms, answer))
+        self.append((end_offset, deadline_ms, answer))
 
     def advance(self, high_watermark: int, code: ErrorCode) -> None:
         """Complete with `code` the leading entries whose offset is at or below `high_watermark`.
 
         A queue that waits for another kind of offset, such as the fsynced one, is given that offset instead.
         """
-        # A callback may call `fail` or `expire`, which replace the deque, so it is not kept in a local variable.
-        while self._entries and self._entries[0][0] <= high_watermark:
-            self._entries.popleft()[2](code)  # Call the entry's callback.
+        while self and self[0][0] <= high_watermark:
+            self.popleft()[2](code)  # Call the entry's callback.
 
     def fail(self, code: ErrorCode) -> None:
-        entries, self._entries = self._entries, deque()
+        # A callback may use this queue, so the entries are removed first.
+        entries = list(self)
+        self.clear()
         for _, _, respond in entries:
             respond(code)
 
     def expire(self, now_ms: int) -> None:
         """Fail the entries whose deadline has passed with REQUEST_TIMED_OUT. Their records may still be committed later."""
-        overdue = [entry for entry in self._entries if entry[1] <= now_ms]
+        overdue = [entry for entry in self if entry[1] <= now_ms]
         if not overdue:
             return
-        self._entries = deque(entry for entry in self._entries if entry[1] > now_ms)
+        kept = [entry for entry in self if entry[1] > now_ms]
+        self.clear()
+        self.extend(kept)
         for _, _, respond in overdue:
             respond(ErrorCode.REQUEST_TIMED_OUT)

@@ -15,6 +15,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 
 from tinykraft.authorizer.port import Authorizer
+from tinykraft.clock.lazy_timer import LazyTimer
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices, Steps, WorkPool
@@ -257,6 +258,8 @@ class RequestContext:
     hurry: Callable[[], None] | None = None
     # Whether a broker has sent the request in an envelope, on behalf of its client.
     is_forwarded: bool = False
+    # The connection's timer, for the timeout of a request that runs alone. It is None for a request without a connection.
+    timer: LazyTimer | None = None
 
 
 class Deferred:

@@ -111,7 +111,7 @@ def test_stale_leader_epoch_returns_the_current_leader(node: Node, version: int)
     node.topic("t")
     partition = node.partition("t")
     assert partition.image is not None
-    partition.image = replace(partition.image, leader_epoch=5)
+    partition.image, partition.leader_epoch = replace(partition.image, leader_epoch=5), 5
     topic = wanted("t", 0, epoch=4)
     topic.topic_id = node.topic_id("t")
     response = node.ask(request(topic), version)

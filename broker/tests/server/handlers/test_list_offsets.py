@@ -96,7 +96,7 @@ def test_unknown_or_duplicate_partition_is_rejected(filled: Node) -> None:
 def test_the_leader_epoch_is_checked(filled: Node) -> None:
     partition = filled.partition("t")
     assert partition.image is not None
-    partition.image = replace(partition.image, leader_epoch=3)
+    partition.image, partition.leader_epoch = replace(partition.image, leader_epoch=3), 3
     for epoch, code in [(2, "FENCED_LEADER_EPOCH"), (3, "NONE"), (4, "UNKNOWN_LEADER_EPOCH"), (-1, "NONE")]:
         assert codes(filled.ask(request(LATEST, epoch=epoch)).topics[0].partitions) == [code]
 

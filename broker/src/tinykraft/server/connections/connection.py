@@ -24,6 +24,7 @@ from tinykraft_wire.protocol.pieces import long_array
 from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.authorizer.port import CLUSTER_ACTION
+from tinykraft.clock.lazy_timer import LazyTimer
 from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps
 from tinykraft.config import BrokerConfig
@@ -34,7 +35,7 @@ from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server.api_table import NODES
 from tinykraft.server.connections import frames
 from tinykraft.server.connections.frames import FrameReader
-from tinykraft.server.connections.requests import FETCH_FOLLOWER, read_request
+from tinykraft.server.connections.requests import FETCH_FOLLOWER, RequestReader
 from tinykraft.server.connections.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
 from tinykraft.server.connections.transfer import Transfer
 from tinykraft.server.missing import NotServed
@@ -76,7 +77,7 @@ class Connection(asyncio.BufferedProtocol):
     def __init__(self, acceptor: Server, listener_name: str, listener_kind: str, sasl: "SaslListener | None" = None) -> None:
         self._acceptor = acceptor
         self.listener_name = listener_name
-        self._listener_kind = listener_kind
+        self._requests = RequestReader(listener_name, listener_kind)
         self._transport: asyncio.Transport | None = None
         self.client_host = "?"
         # A TLS handshake or a SASL login may replace it.
@@ -106,6 +107,7 @@ class Connection(asyncio.BufferedProtocol):
         self._peer_id: int | None = None
         self._is_node = False
         self._on_close: dict[Callable[[], None], None] = {}  # Callbacks that handlers have registered.
+        self._timer = LazyTimer(acceptor.clock)  # For the handlers' timeouts.
         self.opened_ms = self.last_active_ms = acceptor.clock.monotonic_ms()
         self.stalled_since_ms: int | None = None
 
@@ -136,6 +138,7 @@ class Connection(asyncio.BufferedProtocol):
         self._release()
         slots, self._slots = self._slots, ResponseQueue()
         slots.abandon()
+        self._timer.close()
         while self._on_close:
             self._on_close.popitem()[0]()  # Remove a callback and call it.
         self._acceptor.closed(self)
@@ -148,10 +151,13 @@ class Connection(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         self.last_active_ms = self._acceptor.clock.monotonic_ms()
         try:
-            if self._frames.partial is None:
+            if self._frames.partial is not None:
+                if complete := self._frames.fill(nbytes):  # The frame that had arrived in part is now complete.
+                    self._arrived(*complete, in_scratch=False)
+            elif (frame := self._frames.only_frame(nbytes)) is not None:
+                self._arrived(frame, None, in_scratch=True)
+            else:
                 self._take(nbytes)
-            elif complete := self._frames.fill(nbytes):  # The frame that had arrived in part is now complete.
-                self._arrived(*complete, in_scratch=False)
         except (MalformedMessage, CloseConnection) as error:
             self.abort(str(error), once=isinstance(error, NotServed))
 
@@ -234,39 +240,23 @@ class Connection(asyncio.BufferedProtocol):
             self._session.take(bytes(frame))
             self._throttle()
             return
-        api, version, client_id, request, counted_as, response_header, response_version = read_request(
-            frame, self.listener_name, self._listener_kind
-        )
-
-        def respond(response: Response) -> None:
-            if self._transport is None:
-                return
-            if array := long_array(response, response_version, LONG_ARRAY_MIN):
-                steps = framed_in_steps(response_header, response, response_version, array)
-                self._acceptor.services.slices.add(self._respond_in_steps(slot, response, steps))
-                return
-            try:
-                parts = framed(response_header, response, response_version)
-            except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
-                self._on_encoding_error(response, error)
-                return
-            self._respond(slot, parts)
-
+        api, version, client_id, request, counted_as, response_header, response_version = self._requests.read(frame)
+        slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         context = RequestContext(
             version,
             client_id,
             self.client_host,
             self.listener_name,
-            respond,
+            partial(self._encode, slot, response_header, response_version),
             is_peer=self._peer_found,
             principal=self.principal,
             frame_bytes=len(frame),
             mute=self._mute,
             on_close=self._on_close,
+            timer=self._timer,
         )
         if api.listeners == NODES or counted_as == FETCH_FOLLOWER:  # Only cluster nodes send such requests.
             self._is_node = self._acceptor.services.authorizer.allows(context, CLUSTER_ACTION, quiet=True)
-        slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         self._slots.append(slot)
         intercept = self._acceptor.services.intercept  # A hook for tests.
         self._handle(api.handler if intercept is None else intercept(api, self.abort), request, context, slot)
@@ -333,6 +323,21 @@ class Connection(asyncio.BufferedProtocol):
 
     # Responses.
 
+    def _encode(self, slot: Slot, header: bytes, version: int, response: Response) -> None:
+        """Encode a handler's response and send it when its turn has come. This is `RequestContext.respond`."""
+        if self._transport is None:
+            return
+        if array := long_array(response, version, LONG_ARRAY_MIN):
+            steps = framed_in_steps(header, response, version, array)
+            self._acceptor.services.slices.add(self._respond_in_steps(slot, response, steps))
+            return
+        try:
+            parts = framed(header, response, version)
+        except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
+            self._on_encoding_error(response, error)
+            return
+        self._respond(slot, parts)
+
     def _respond_in_steps(self, slot: Slot, response: Response, steps: Steps[list[Buffer]]) -> Iterator[None]:
         try:
             while self._transport is not None and not self._transport.is_closing():
@@ -364,7 +369,8 @@ class Connection(asyncio.BufferedProtocol):
             return
         if ready:
             self._transport.writelines(ready)  # type: ignore[arg-type]
-        self._advance()
+        if self._waiting:
+            self._advance()
 
     def _transferred(self, failure: str | None) -> None:
         self.transfer = None

@@ -79,6 +79,13 @@ class FrameReader:
         # While there is no room for large frames, read only as much of one as a small frame may have.
         return self._scratch[:SMALL_FRAME_BYTES] if self.limits.budget.is_full else self._scratch
 
+    def only_frame(self, nbytes: int) -> memoryview | None:
+        """Return the frame if the scratch buffer has exactly one, as is usual. Otherwise return None, and `cut` must follow."""
+        length = nbytes - LENGTH_BYTES
+        if self._head or not self.limits.bytes_min <= length <= self.limits.bytes_max:
+            return None
+        return self._scratch[LENGTH_BYTES:nbytes] if LENGTH.unpack_from(self._scratch)[0] == length else None
+
     def cut(self, nbytes: int) -> Iterator[memoryview]:
         """Yield the complete frames in the scratch buffer, which are valid until the next read, and keep the remainder.
 

@@ -42,9 +42,9 @@ class ResponseQueue(deque[Slot]):
     def take_ready(self, now_ms: int) -> list[Buffer | FileSlice]:
         """Remove the finished responses at the head of the queue, record their metrics, and return the parts to send."""
         ready: list[Buffer | FileSlice] = []
-        while self and self[0].parts is not None:
+        while self and (parts := self[0].parts) is not None:
             slot = self.popleft()
-            ready += slot.parts or []
+            ready += parts
             slot.metrics.observe(slot.queued_ms, now_ms - slot.arrived_ms, slot.frame_bytes)
         return ready
 
@@ -72,4 +72,5 @@ def framed_in_steps(header: bytes, response: Response, version: int, array: Fiel
 
 
 def _with_header(header: bytes, parts: list[Buffer]) -> list[Buffer]:
-    return [LENGTH.pack(len(header) + codec.encoded_size(parts)) + header + parts[0], *parts[1:]]
+    parts[0] = LENGTH.pack(len(header) + sum(map(len, parts))) + header + parts[0]
+    return parts

@@ -15,7 +15,6 @@ from tinykraft_wire.protocol.types import Buffer
 from tinykraft.clock.port import Clock
 from tinykraft.log.file_slice import FileSlice, StaleSlice
 from tinykraft.network.port import FILE_SENDER, FileSender, Network
-from tinykraft.storage.port import ReadError
 
 # The most bytes to send, or to read from disk, before other connections may run.
 PIECE_BYTES = 1 << 20
@@ -97,13 +96,7 @@ class Transfer:
 
     def _small(self, part: FileSlice) -> bytes | None:
         """Return the bytes of a part if it is small and in the page cache."""
-        if len(part) > COPIED_BYTES_MAX:
-            return None
-        try:
-            data = part.file().pread_cached(len(part), part.position)
-        except ReadError:
-            return None
-        return data if len(data) == len(part) else None
+        return part.read_cached() if len(part) <= COPIED_BYTES_MAX else None
 
     def _send_file(self) -> None:
         """Send a piece of the first part, or wait for the disk or the client."""

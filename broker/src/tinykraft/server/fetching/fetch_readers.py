@@ -77,7 +77,7 @@ class Reader(Protocol):
     def leave(self) -> None:
         """Stop waiting."""
 
-    def sent(self, result: Found) -> None:
+    def on_sent(self, result: Found) -> None:
         """Called for each partition whose batches are in the response."""
 
 
@@ -115,7 +115,10 @@ class ConsumerReader:
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
         self._lacking, self._try_complete, self._complete = lacking, look, answer
-        self._seen = {seen: (seen.leader_epoch, _known_size(seen)) for result in found if (seen := result.partition)}
+        self._seen = {}
+        for result in found:
+            if (partition := result.partition) is not None:
+                self._seen[partition] = (partition.leader_epoch, _known_size(partition) if lacking > 1 else 0)
         self._register()
 
     def _register(self) -> None:
@@ -123,17 +126,15 @@ class ConsumerReader:
             partition.consumers[self._wake] = None  # The partition calls this once, when it has more to read or a new leader.
 
     def _wake(self) -> None:
-        if any(self._is_gone(partition) for partition in self._seen):
-            self._complete()
-        elif self._lacking > 1 and self._grown() < self._lacking:
+        partitions = self._replicas.partitions
+        for partition, (epoch, _) in self._seen.items():
+            if partition.leader_epoch != epoch or partitions.get((partition.topic, partition.index)) is not partition:
+                self._complete()  # The partition was deleted, or its leader or epoch has changed, since the wait began.
+                return
+        if self._lacking > 1 and self._grown() < self._lacking:
             self._register()
         else:
             self._try_complete()
-
-    def _is_gone(self, partition: Partition) -> bool:
-        """Whether the partition was deleted, or its leader or epoch changed, since the wait began."""
-        current = self._replicas.partitions.get((partition.topic, partition.index))
-        return current is not partition or partition.leader_epoch != self._seen[partition][0]
 
     def _grown(self) -> int:
         """Bytes appended since the last read, so that a fetch with a large min_bytes does not read after each append."""
@@ -145,7 +146,7 @@ class ConsumerReader:
         self._seen = {}
         self._try_complete = self._complete = _nothing
 
-    def sent(self, result: Found) -> None:
+    def on_sent(self, result: Found) -> None:
         """Do nothing, because a consumer's bytes are counted for the whole response."""
 
 
@@ -218,14 +219,8 @@ class FollowerReader:
         return due
 
     def _fetch(self, wanted: Wanted) -> FollowerFetch:
-        return FollowerFetch(
-            self._session.replica_id,
-            self._broker_epoch,
-            wanted.fetch_offset,
-            wanted.last_fetched_epoch,
-            wanted.log_start_offset,
-            is_disk_full=wanted.max_bytes == 0,
-        )
+        replica_id, offset, is_full = self._session.replica_id, wanted.fetch_offset, wanted.max_bytes == 0
+        return FollowerFetch(replica_id, self._broker_epoch, offset, wanted.last_fetched_epoch, wanted.log_start_offset, is_full)
 
     def read(
         self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
@@ -251,9 +246,10 @@ class FollowerReader:
         self._replicas.follower_waits(self._session, look, answer)
 
     def leave(self) -> None:
-        self._replicas.follower_left(self._session)
+        if self._session.is_waiting:
+            self._replicas.follower_left(self._session)
 
-    def sent(self, result: Found) -> None:
+    def on_sent(self, result: Found) -> None:
         image = result.partition.image if result.partition is not None else None
         if image is not None and self._session.replica_id in image.adding:  # A reassignment is adding this follower.
             self._replicas.metrics.reassignment_bytes_out += result.size
@@ -310,8 +306,8 @@ class ThrottledReader(FollowerReader):
             self._timer.cancel()
             self._timer = None
 
-    def sent(self, result: Found) -> None:
-        super().sent(result)
+    def on_sent(self, result: Found) -> None:
+        super().on_sent(result)
         partition, replica_id = result.partition, self._session.replica_id
         if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
             return

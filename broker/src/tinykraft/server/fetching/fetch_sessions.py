@@ -149,10 +149,10 @@ class FetchSessions:
 
 
 def _named(request: FetchRequest) -> dict[PartitionKey, Wanted]:
-    return {
-        (topic.topic_id, topic.topic, p.partition): Wanted(
-            p.fetch_offset, p.partition_max_bytes, p.current_leader_epoch, p.last_fetched_epoch, p.log_start_offset
-        )
-        for topic in request.topics
-        for p in topic.partitions
-    }
+    named = {}
+    for topic in request.topics:
+        for p in topic.partitions:
+            named[topic.topic_id, topic.topic, p.partition] = Wanted(
+                p.fetch_offset, p.partition_max_bytes, p.current_leader_epoch, p.last_fetched_epoch, p.log_start_offset
+            )
+    return named

@@ -2,7 +2,7 @@
 
 Sessions (KIP-227) decide which partitions are read and reported; a request waits until min_bytes are available or max_wait_ms has
 passed. The response has at least one whole batch if any exists (KIP-74). As in Kafka, missing partitions are reported, but do not
-end the wait while others exist. The batches stay in their files until the connection sends them. With read_committed they come
+end the wait while others exist. Large responses are sent from the files of their batches. With read_committed, batches come
 with a list of aborted transactions, whose records the client drops. Permissions are checked at every read, so revoking one also
 affects open sessions and waiting requests. A consumer over its quota gets an empty response and is throttled. One that should use
 a follower in its rack is redirected at once (KIP-392).
@@ -29,10 +29,12 @@ from tinykraft_wire.protocol.messages.fetch import (
 )
 
 from tinykraft.authorizer.port import CLUSTER_ACTION, READ_TOPIC
-from tinykraft.clock.port import Timer
+from tinykraft.clock.lazy_timer import LazyTimer
+from tinykraft.log.file_slice import FileSlice
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
 from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, DivergingEpoch
+from tinykraft.server.connections.transfer import COPIED_BYTES_MAX
 from tinykraft.server.fetching.fetch_readers import (
     ConsumerReader,
     DebuggingReader,
@@ -149,30 +151,33 @@ class PendingFetch:
         self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
         self._is_first_read = True
         self._is_retrying = False
-        self._must_respond = min(request.max_wait_ms, MAX_WAIT_MS) <= 0  # with whatever is available
+        self._must_respond = request.max_wait_ms <= 0  # with whatever is available
         self._is_over = False  # the request is answered, or its client is gone
-        self._timer: Timer | None = None
+        self._timer: LazyTimer | None = None  # set once the request has waited
+        # The partitions that the current attempt reads, and its results so far.
+        self._due: Due = ()
+        self._found: list[Found] = []
 
     def try_complete(self) -> None:
         """Respond when enough is available, or else wait."""
         if not self._is_over:
             self._reader.leave()
             self._context.abandon = self._end  # called if the client disconnects
-            self._read_from(list(self._reader.due()), [])
+            self._due, self._found = list(self._reader.due()), []
+            self._reads.run(self._read, self._collect)
 
-    def _read_from(self, due: Due, found: list[Found]) -> None:
-        """Read the partitions in `due` that are not in `found` yet."""
+    def _read_more(self) -> None:
         if not self._is_over:
-            self._reads.run(lambda: self._read(due, found), lambda more: self._collect(due, found + more))
+            self._reads.run(self._read, self._collect)
 
-    def _collect(self, due: Due, found: list[Found]) -> None:
-        if len(found) == len(due) or self._reader.is_follower:
-            self._respond_or_wait(found)
-            return
-        self._broker.clock.call_soon(lambda: self._read_from(due, found))
-
-    def _respond_or_wait(self, found: list[Found]) -> None:
+    def _collect(self, more: list[Found]) -> None:
+        """Take the results of a read. Then read on in the next turn, or else respond or wait."""
+        found = self._found
+        found += more
         if self._is_over:
+            return
+        if len(found) < len(self._due) and not self._reader.is_follower:
+            self._broker.clock.call_soon(self._read_more)
             return
         if self._is_first_read:
             self._is_first_read = False
@@ -196,7 +201,8 @@ class PendingFetch:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
             if self._min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
                 wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)  # may shorten it unless the broker is idle
-            self._timer = self._broker.clock.call_at(self._arrived_ms + wait_ms, self._finish)
+            self._timer = self._context.timer or LazyTimer(self._broker.clock)
+            self._timer.set(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.try_complete, self._finish)
 
     def _finish(self) -> None:
@@ -210,7 +216,7 @@ class PendingFetch:
         # Consumers that read from a follower see a record only after that follower has learnt the new high watermark.
         has_consumers = self._reader.is_follower and self._broker.replicas.is_rack_aware
         for read in found:
-            if read.error in MISSING:
+            if read.error and read.error in MISSING:
                 missing += 1
             elif read.error or read.diverging or read.redirect or (has_consumers and read.wanted.told[0] < read.high_watermark):
                 return True
@@ -225,7 +231,7 @@ class PendingFetch:
             self._timer.cancel()
             self._timer = None
 
-    def _read(self, due: Due, before: list[Found]) -> list[Found]:
+    def _read(self) -> list[Found]:
         """Read the next partitions that are due. This may be repeated after a disk read, so it has no side effects.
 
         Once a follower's response is full, only the partitions that it named are read: their fetch offsets confirm replication.
@@ -233,7 +239,8 @@ class PendingFetch:
         if self._may_read:
             # Forget the grants, so that they are checked again. Keep the denials, so that the authorizer counts each only once.
             self._may_read = {topic: False for topic, is_allowed in self._may_read.items() if not is_allowed}
-        size = sum(map(_SIZE, before))
+        due, before = self._due, self._found
+        size = sum(map(_SIZE, before)) if before else 0
         found, filled, is_full = [], 0, False
         for key, wanted in due[len(before) :]:
             if is_full and key not in self._asked.named:
@@ -256,7 +263,7 @@ class PendingFetch:
         return 0 <= high_watermark < result.high_watermark or 0 <= log_start_offset < result.log_start_offset
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
-        found, topic = Found(key, wanted), self._topic_of(key)
+        found, topic = Found(key, wanted), self._broker.replicas.name_of(key[0]) if self._by_id else key[1]
         try:
             if topic is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
@@ -264,22 +271,24 @@ class PendingFetch:
                 self._check(topic, self._may_read)
             partition = found.partition = self._broker.replicas.find(topic, key[2])
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
-            if self._context.api_version < DIVERGING_SINCE and isinstance(batches, DivergingEpoch):
-                raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"the log of {partition} ends at {batches.end_offset}")
-            if isinstance(batches, Redirect):
-                found.redirect, batches = batches, None
-            if batches is not None and self._reader.read_committed:
-                found.aborted = partition.log.aborted_in_slice()
+            if batches is None:
+                pass
+            elif isinstance(batches, DivergingEpoch):
+                if self._context.api_version < DIVERGING_SINCE:
+                    raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"the log of {partition} ends at {batches.end_offset}")
+                found.diverging = batches
+            elif isinstance(batches, Redirect):
+                found.redirect = batches
+            else:
+                if self._reader.read_committed:
+                    found.aborted = partition.log.aborted_in_slice()
+                found.batches, found.size = batches, len(batches)
         except KafkaError as error:
             found.error = error.code
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
                 # Tell the follower where the log starts. In Kafka it needs an extra ListOffsets request for that.
                 found.log_start_offset = found.partition.log.log_start_offset
             return found
-        if isinstance(batches, DivergingEpoch):
-            found.diverging = batches
-        elif batches is not None:
-            found.batches, found.size = batches, len(batches)
         found.high_watermark, found.log_start_offset = partition.high_watermark, partition.log.log_start_offset
         return found
 
@@ -288,10 +297,6 @@ class PendingFetch:
             may_read[topic] = self._broker.authorizer.allows(self._context, READ_TOPIC, topic)
         if not may_read[topic]:
             raise READ_TOPIC.denial()
-
-    def _topic_of(self, key: PartitionKey) -> str | None:
-        topic_id, name, _ = key
-        return self._broker.replicas.name_of(topic_id) if self._by_id else name
 
     def _respond(self, found: Sequence[Found], size: int) -> None:
         """Respond with all partitions for a full fetch, or only with the changed ones for an incremental fetch."""
@@ -310,14 +315,14 @@ class PendingFetch:
             topic = topics.get((topic_id, name))
             if topic is None:
                 topic = topics[topic_id, name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
-            data = self._partition_data(result)
+            data = self._partition_data(result, is_small=size <= COPIED_BYTES_MAX)
             topic.partitions.append(data)
-            if result.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
-                leader_id, leader_epoch = self._broker.leader_of(self._topic_of(result.key) or "", index)
+            if result.error and result.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
+                leader_id, leader_epoch = self._broker.leader_of(self._broker.replicas.name_of(topic_id) or "", index)
                 data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
                 leaders.add(leader_id)
             if result.size:
-                self._reader.sent(result)
+                self._reader.on_sent(result)
                 if is_incremental and session is not None:
                     session.serve_last(result.key)
         session_id = session.session_id if session is not None else NO_SESSION
@@ -349,7 +354,11 @@ class PendingFetch:
         session_id = session.session_id if session is not None else NO_SESSION
         self._context.respond(FetchResponse(throttle_time_ms=self._context.throttle_ms, session_id=session_id))
 
-    def _partition_data(self, result: Found) -> PartitionData:
+    def _partition_data(self, result: Found, *, is_small: bool) -> PartitionData:
+        """Describe one partition. The batches of a response that `is_small` are copied, which is faster than a `Transfer`."""
+        batches = result.batches
+        if is_small and isinstance(batches, FileSlice):
+            batches = batches.read_cached() or batches
         # The high watermark, and with it the last stable offset, may have moved since the partition was read.
         partition = result.partition
         stable = result.high_watermark if partition is None else min(result.high_watermark, partition.last_stable_offset)
@@ -359,9 +368,11 @@ class PendingFetch:
             high_watermark=result.high_watermark,
             last_stable_offset=stable,
             log_start_offset=result.log_start_offset,
-            aborted_transactions=_aborted(result) if self._reader.read_committed and not result.error else None,
-            records=b"" if result.batches is None else [result.batches],
+            aborted_transactions=[] if self._reader.read_committed and not result.error else None,
+            records=b"" if batches is None else [batches],
         )
+        if result.aborted:
+            data.aborted_transactions = _aborted(result)
         if result.diverging:
             data.diverging_epoch = EpochEndOffset(epoch=result.diverging.epoch, end_offset=result.diverging.end_offset)
         if result.redirect:

@@ -25,17 +25,24 @@ from tinykraft_wire.protocol.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from tinykraft_wire.record.batch import Buffer
+from tinykraft_wire.record.batch import CODEC_MASK, TRANSACTIONAL_FLAG, Buffer, peek_attributes
 from tinykraft_wire.record.compression import ZSTD
 
 from tinykraft.authorizer.port import WRITE_TOPIC, WRITE_TRANSACTION
-from tinykraft.clock.slices import Steps, finish
+from tinykraft.clock.slices import Steps
 from tinykraft.log.partition_log import AppendInfo
-from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead, sent_codec
+from tinykraft.log.validation import (
+    SMALL_BATCH_BYTES,
+    RecordValidationError,
+    ValidationRules,
+    check_ahead,
+    needs_check_ahead,
+    sent_codec,
+)
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.quotas import PRODUCER_BYTE_RATE
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
-from tinykraft.server.producing.admission import Admission, Admissions, admit, has_transactional_batch
+from tinykraft.server.producing.admission import Admissions, admit, has_transactional_batch
 from tinykraft.server.services import (
     DEFERRED,
     NO_RESPONSE,
@@ -59,11 +66,14 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
     if broker.metadata.image.quotas:
         _charge_quota(context, broker)
     admissions: Admissions = _take_denied(request, context, broker) if broker.authorizer.is_enabled else {}
+    appends = _Appends(request, context, broker, admissions)
+    if _is_light(request):
+        return appends.at_once()
     waiting = _admit(admissions, request, context, broker) if has_transactional_batch(request) else None
     unchecked = _find_unchecked(request, context, broker)
-    steps = _append_all(unchecked, admissions, request, context, broker)
     if not (waiting or unchecked) and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
-        return finish(steps)  # run all steps now
+        return appends.at_once()
+    steps = appends.in_steps(unchecked)
     # Copy the batches, because they are views of a buffer that the next read of any connection overwrites.
     for topic in request.topic_data:
         for data in topic.partition_data:
@@ -74,6 +84,20 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
         return steps
     waiting.steps = steps  # the connection runs them once the transaction coordinator has responded
     return waiting
+
+
+def _is_light(request: ProduceRequest) -> bool:
+    """Whether the request has only a few small batches, none of them compressed or transactional, and so needs no steps."""
+    count = 0
+    for topic in request.topic_data:
+        for data in topic.partition_data:
+            count += 1
+            records: Buffer = data.records or b""  # type: ignore[assignment]
+            if count > PARTITIONS_AT_ONCE or len(records) > SMALL_BATCH_BYTES:
+                return False
+            if peek_attributes(records) & (CODEC_MASK | TRANSACTIONAL_FLAG):
+                return False
+    return True
 
 
 def _charge_quota(context: RequestContext, broker: BrokerServices) -> None:
@@ -140,93 +164,111 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
 
 
-def _append_all(
-    unchecked: Unchecked, admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices
-) -> Steps[Reply]:
-    """Respond when every partition has committed its batch (with acks=1: fsynced it) or failed."""
-    responses: list[TopicProduceResponse] = []
-    wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
-    left = 1  # the pending batches, plus one until the loop below ends
+class _Appends:
+    """Appends the batches of one request, and responds when each is committed (with acks=1: fsynced) or has failed."""
 
-    def settled(partition: Partition, result: PartitionProduceResponse, code: ErrorCode) -> None:
-        nonlocal left
-        left -= 1
-        if code is not ErrorCode.NONE:
-            result.error_code = code
-            # A deleted topic may have been created again under the same name, with another leader.
-            if code is ErrorCode.NOT_LEADER_OR_FOLLOWER and broker.replicas.name_of(partition.topic_id) is not None:
-                _name_leader(result, partition.topic, context, broker)
-        if left == 0:
-            context.respond(_response(responses, context, broker))
+    __slots__ = ("_admissions", "_broker", "_context", "_leaders", "_pending", "_request", "_responses")
 
-    count = 0
-    for topic in request.topic_data:
-        responses.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
-        for data in topic.partition_data:
-            rules = unchecked.get(id(data))
-            if count and (rules is not None or count % PARTITIONS_PER_STEP == 0):
-                yield
-            count += 1
-            if rules is not None:
-                data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
-            result = PartitionProduceResponse(index=data.index, base_offset=-1)
-            responses[-1].partition_responses.append(result)
-            name = _name_of(topic, context, broker)
-            appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), result=result)
+    def __init__(self, request: ProduceRequest, context: RequestContext, broker: BrokerServices, admissions: Admissions) -> None:
+        self._request = request
+        self._context = context
+        self._broker = broker
+        self._admissions = admissions
+        self._responses: list[TopicProduceResponse] = []
+        self._leaders: list[int] = []  # those that the producer should have asked
+        self._pending = 1  # the batches that wait, plus one until all are appended
+
+    def at_once(self) -> Reply:
+        for topic in self._request.topic_data:
+            self._responses.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
+            for data in topic.partition_data:
+                self._append(topic, data)
+        return self._reply()
+
+    def in_steps(self, unchecked: Unchecked) -> Steps[Reply]:
+        count = 0
+        for topic in self._request.topic_data:
+            self._responses.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
+            for data in topic.partition_data:
+                rules = unchecked.get(id(data))
+                if count and (rules is not None or count % PARTITIONS_PER_STEP == 0):
+                    yield
+                count += 1
+                if rules is not None:
+                    data.records = yield from check_ahead(cast("Buffer", data.records), rules, self._broker.clock.wall_ms())
+                self._append(topic, data)
+        return self._reply()
+
+    def _append(self, topic: TopicProduceData, data: PartitionProduceData) -> None:
+        """Append one batch, add its result to the last topic of the response, and wait for the batch if `acks` requires it."""
+        request, broker = self._request, self._broker
+        result = PartitionProduceResponse(index=data.index)
+        self._responses[-1].partition_responses.append(result)
+        name = _name_of(topic, self._context, broker)
+        admission = self._admissions.get(id(data)) if self._admissions else None
+        batch: Buffer = data.records or b""  # type: ignore[assignment]
+        try:
+            if isinstance(admission, KafkaError):
+                raise KafkaError(admission.code, admission.message)
+            partition = _find(name, data, request, self._context, broker)
+            info = broker.replicas.append(partition, batch, request.acks, admission)
+        except KafkaError as refusal:
+            self._refuse(result, name, broker.refused_batches.error_to_report(name or "", data.index, batch, refusal))
+            return
+        finally:
             data.records = None  # free it now: a converted batch may be a thousand times as large as what was sent
-            if appended is not None and request.acks != 0:
-                # Start waiting in this step, because by a later one the partition may have another leader and other records.
-                left += 1
-                wait(*appended, request.timeout_ms, partial(settled, appended[0], result))
-    if request.acks == 0:
-        failed = [p.error_code for topic in responses for p in topic.partition_responses if p.error_code]
-        if failed:
-            raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
-        return NO_RESPONSE
-    left -= 1
-    return DEFERRED if left else _response(responses, context, broker)
+        result.base_offset, last_offset, result.log_append_time_ms, _ = info
+        result.log_start_offset = partition.log.log_start_offset
+        if request.acks == 0 or (request.acks == ALL_REPLICAS and partition.high_watermark > last_offset):
+            return
+        # Start waiting in this step, because by a later one the partition may have another leader and other records.
+        self._pending += 1
+        wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
+        wait(partition, info, request.timeout_ms, partial(self._settled, partition, result))
 
-
-def _append(
-    name: str | None,
-    data: PartitionProduceData,
-    request: ProduceRequest,
-    context: RequestContext,
-    broker: BrokerServices,
-    *,
-    admission: Admission,
-    result: PartitionProduceResponse,
-) -> Appended | None:
-    """Append one batch and fill in its `result`; None when it is refused."""
-    batch = cast("Buffer", data.records or b"")
-    try:
-        if isinstance(admission, KafkaError):
-            raise KafkaError(admission.code, admission.message)
-        partition = _find(name, data, request, context, broker)
-        info = broker.replicas.append(partition, batch, request.acks, admission)
-    except KafkaError as refusal:
-        error = broker.refused_batches.error_to_report(name or "", data.index, batch, refusal)
-        result.error_code = error.code
-        result.error_message = error.message
+    def _refuse(self, result: PartitionProduceResponse, name: str | None, error: KafkaError) -> None:
+        result.base_offset, result.error_code, result.error_message = -1, error.code, error.message
         if isinstance(error, RecordValidationError):
             result.record_errors = [
                 BatchIndexAndErrorMessage(batch_index=bad.batch_index, batch_index_error_message=bad.message)
                 for bad in error.record_errors
             ]
         if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and name is not None:
-            _name_leader(result, name, context, broker)
-        return None
-    result.base_offset = info.first_offset
-    result.log_append_time_ms = info.log_append_time_ms
-    result.log_start_offset = partition.log.log_start_offset
-    return partition, info
+            self._name_leader(result, name)
 
+    def _name_leader(self, result: PartitionProduceResponse, topic: str) -> None:
+        """Add the current leader to an error (KIP-951)."""
+        if self._context.api_version >= LEADERS_SINCE:
+            leader_id, leader_epoch = self._broker.leader_of(topic, result.index)
+            result.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+            self._leaders.append(leader_id)
 
-def _name_leader(result: PartitionProduceResponse, topic: str, context: RequestContext, broker: BrokerServices) -> None:
-    """Add the current leader to an error (KIP-951)."""
-    if context.api_version >= LEADERS_SINCE:
-        leader_id, leader_epoch = broker.leader_of(topic, result.index)
-        result.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+    def _settled(self, partition: Partition, result: PartitionProduceResponse, code: ErrorCode) -> None:
+        self._pending -= 1
+        if code:
+            result.error_code = code
+            # A deleted topic may have been created again under the same name, with another leader.
+            if code is ErrorCode.NOT_LEADER_OR_FOLLOWER and self._broker.replicas.name_of(partition.topic_id) is not None:
+                self._name_leader(result, partition.topic)
+        if not self._pending:
+            self._context.respond(self._response())
+
+    def _reply(self) -> Reply:
+        """Return the handler's result, once all batches are appended."""
+        if self._request.acks == 0:
+            failed = [p.error_code for topic in self._responses for p in topic.partition_responses if p.error_code]
+            if failed:
+                raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
+            return NO_RESPONSE
+        self._pending -= 1
+        return DEFERRED if self._pending else self._response()
+
+    def _response(self) -> ProduceResponse:
+        """Build the response, with the endpoints of the leaders that the producer should have asked (KIP-951)."""
+        response = ProduceResponse(responses=self._responses, throttle_time_ms=self._context.throttle_ms)
+        if self._leaders:
+            response.node_endpoints = self._broker.endpoints(set(self._leaders), self._context.listener_name, NodeEndpoint)
+        return response
 
 
 def _find(
@@ -245,18 +287,3 @@ def _find(
     if name in topic_names.INTERNAL:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{name} is an internal topic; clients may not write to it")
     return partition
-
-
-def _response(topics: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> ProduceResponse:
-    """Build the response, with the endpoints of the leaders that the producer should have asked (KIP-951)."""
-    endpoints: list[NodeEndpoint] = []
-    if context.api_version >= LEADERS_SINCE:
-        leaders = {
-            result.current_leader.leader_id
-            for topic in topics
-            for result in topic.partition_responses
-            if result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-        }
-        if leaders:
-            endpoints = broker.endpoints(leaders, context.listener_name, NodeEndpoint)
-    return ProduceResponse(responses=topics, throttle_time_ms=context.throttle_ms, node_endpoints=endpoints)

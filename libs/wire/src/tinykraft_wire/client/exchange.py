@@ -8,6 +8,7 @@ Every request has a deadline, and gets exactly one outcome: a response or a `Req
 in flight, and at most `WAITING_MAX` are queued.
 """
 
+import struct
 import sys
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
@@ -16,7 +17,7 @@ from functools import cache
 from typing import Protocol
 
 from tinykraft_wire import __version__
-from tinykraft_wire.client.frames import BadFrame, FrameReader
+from tinykraft_wire.client.frames import LENGTH_BYTES, BadFrame, FrameReader
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage, UnsupportedField
@@ -34,6 +35,7 @@ HANDSHAKE_MS = 10_000
 RENEW_AT = 0.85
 CORRELATION_ID_MAX = 2**31 - 1
 _NO_VERSIONS = (0, -1)  # the empty (oldest, newest) range of an API that the broker lacks
+_START = struct.Struct(">ihhi")  # how a request begins: its length, API key, API version and correlation id
 SOFTWARE_NAME = "tinykraft"
 SOFTWARE_VERSION = __version__
 
@@ -89,6 +91,15 @@ def response_class(request: type[Request]) -> type[Response]:
     return response
 
 
+@dataclass(slots=True, frozen=True)
+class _Headers:
+    """What is the same for all requests of one API and version on a connection."""
+
+    request_end: bytes  # the request header after the correlation id
+    response_size: int
+    response: type[Response]
+
+
 class Exchange:
     """The protocol state of one connection to a broker, without any I/O. Its owner drives it:
 
@@ -122,6 +133,7 @@ class Exchange:
         self._waiting: deque[_Submitted] = deque()
         self._in_flight: deque[_Submitted] = deque()
         self._correlation_id = 0
+        self._headers: dict[tuple[type[Request], int], _Headers] = {}
         self._versions: dict[int, tuple[int, int]] | None = None  # the broker's (oldest, newest) version of each API key
         self._login = login
         self._now_ms = now_ms
@@ -229,7 +241,8 @@ class Exchange:
             except (BadFrame, MalformedMessage) as error:
                 self.fail(f"the response does not follow Kafka's protocol: {error}")
                 return
-            self._log_in_or_send_queued()
+            if self._waiting or self._login is not None:
+                self._log_in_or_send_queued()
             # Last, because the callback may send another request.
             submitted.on_done(response)
 
@@ -239,11 +252,10 @@ class Exchange:
         if not self._in_flight or self._in_flight[0].correlation_id != correlation_id:
             raise MalformedMessage(f"unexpected correlation id {correlation_id}")
         submitted = self._in_flight[0]
-        cls = type(submitted.request)
-        if isinstance(submitted.request, ApiVersionsRequest) and self._versions is None:
+        if self._versions is None and isinstance(submitted.request, ApiVersionsRequest):
             return submitted, self._read_versions(submitted, frame)
-        start = response_header_size(cls.API_KEY, flexible=cls.is_flexible(submitted.version))
-        response = self._decode(response_class(cls), submitted.version, frame, start)
+        headers = self._headers[type(submitted.request), submitted.version]
+        response = self._decode(headers.response, submitted.version, frame, headers.response_size)
         self._in_flight.popleft()
         self._was_served = True
         return submitted, response
@@ -341,10 +353,15 @@ class Exchange:
             raise RequestUnsupported(str(error)) from error
         self._correlation_id = 0 if self._correlation_id == CORRELATION_ID_MAX else self._correlation_id + 1
         submitted.version, submitted.correlation_id = version, self._correlation_id
-        header = encode_request_header(
-            RequestHeader(cls.API_KEY, version, self._correlation_id, self._client_id), flexible=cls.is_flexible(version)
-        )
-        size = len(header) + codec.encoded_size(body)
-        self._output += [size.to_bytes(4, "big") + header, *body]
+        end = (self._headers.get((cls, version)) or self._add_headers(cls, version)).request_end
+        size = _START.size - LENGTH_BYTES + len(end) + sum(map(len, body))
+        self._output += [_START.pack(size, cls.API_KEY, version, self._correlation_id) + end, *body]
         if submitted.answered:
             self._in_flight.append(submitted)
+
+    def _add_headers(self, cls: type[Request], version: int) -> _Headers:
+        flexible = cls.is_flexible(version)
+        header = encode_request_header(RequestHeader(cls.API_KEY, version, 0, self._client_id), flexible=flexible)
+        end, response_size = bytes(header[_START.size - LENGTH_BYTES :]), response_header_size(cls.API_KEY, flexible=flexible)
+        headers = self._headers[cls, version] = _Headers(end, response_size, response_class(cls))
+        return headers

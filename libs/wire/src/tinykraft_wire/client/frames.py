@@ -3,11 +3,13 @@
 A frame's buffer is allocated only after its length has been checked against the limit.
 """
 
+import struct
 from collections.abc import Iterator
 
 from tinykraft_wire.protocol.types import Buffer
 
 LENGTH_BYTES = 4
+_LENGTH = struct.Struct(">i")
 # A response has at least a correlation id.
 FRAME_BYTES_MIN = 4
 # Twice Kafka's largest request; the size of a fetch response is bounded by its request.
@@ -46,11 +48,15 @@ class FrameReader:
             yield frame
 
     def feed(self, data: Buffer) -> Iterator[memoryview]:
-        """Yield the frames that these bytes complete. The caller may reuse `data` once the iterator has ended."""
+        """Iterate over the frames that these bytes complete. The caller may reuse `data` once the iterator has ended."""
         view = memoryview(data)
-        if self._frame is None and not self._head and self._is_one_frame(view):
-            yield memoryview(bytes(view[LENGTH_BYTES:]))
-            return
+        length = len(view) - LENGTH_BYTES
+        is_at_start = self._frame is None and not self._head
+        if is_at_start and FRAME_BYTES_MIN <= length <= self._frame_bytes_max and _LENGTH.unpack_from(view)[0] == length:
+            return iter((memoryview(bytes(view[LENGTH_BYTES:])),))  # Exactly one frame, as is usual for a small response.
+        return self._collect(view)
+
+    def _collect(self, view: memoryview) -> Iterator[memoryview]:
         while view:
             if self._frame is None:
                 missing = LENGTH_BYTES - len(self._head)
@@ -64,11 +70,6 @@ class FrameReader:
             self._frame[self._filled : self._filled + len(part)] = part
             view = view[len(part) :]
             yield from self.filled(len(part))
-
-    def _is_one_frame(self, view: memoryview) -> bool:
-        """Return whether the bytes are exactly one frame, which is the usual case for a small response."""
-        length = len(view) - LENGTH_BYTES
-        return FRAME_BYTES_MIN <= length <= self._frame_bytes_max and int.from_bytes(view[:LENGTH_BYTES], "big") == length
 
     def _begin(self) -> None:
         length = int.from_bytes(self._head, "big", signed=True)
