@@ -325,6 +325,7 @@ def test_trailing_bytes_after_a_request_are_ignored(client: Client) -> None:
 def test_oversized_request_other_than_produce_closes_the_connection(client: Client, caplog: pytest.LogCaptureFixture) -> None:
     data = metadata(1)[4:] + bytes(OTHER_REQUEST_BYTES_MAX)
     client.feed(len(data).to_bytes(4, "big") + data)
+    client.node.pass_time(0)  # The first read was large, so the request runs in the next turn of the event loop.
     assert client.transport.aborted
     assert f"more than {OTHER_REQUEST_BYTES_MAX}" in caplog.text
 

@@ -12,7 +12,7 @@ far. `frame(request, version, correlation_id)` encodes a request with its length
 import pytest
 from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES
 from tinykraft.server.handlers.fetch import FILLED_PER_TURN
-from tinykraft.server.quotas.pace import REQUESTS_PER_TURN
+from tinykraft.server.quotas.pace import LARGE_READ_BYTES, REQUESTS_PER_TURN
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -30,6 +30,21 @@ def test_many_requests_in_one_read_yield_to_the_event_loop(node: Node) -> None:
     client.feed(frame(produce_request("t", batch()), 9) * 2 * REQUESTS_PER_TURN)
     assert node.partition("t").log.log_end_offset <= REQUESTS_PER_TURN
     node.until(lambda: node.partition("t").log.log_end_offset == 2 * REQUESTS_PER_TURN)
+
+
+def test_a_large_read_is_the_connections_last_in_that_turn(node: Node) -> None:
+    node.topic("t")
+    client, request = Client(node), frame(produce_request("t", batch(bytes(LARGE_READ_BYTES // 2))), 9)
+    client.feed(request)
+    assert client.transport.reading
+    # The complete requests of the large read are answered before the pause, and the third has arrived in part.
+    client.feed(request * 2 + request[:100])
+    assert (len(client.correlation_ids), client.transport.reading) == (3, False)
+    paused_ms = node.clock.now_ms
+    node.until(lambda: client.transport.reading)
+    assert node.clock.now_ms == paused_ms
+    client.feed(request[100:])
+    assert (len(client.correlation_ids), client.transport.reading) == (4, True)
 
 
 @pytest.mark.full

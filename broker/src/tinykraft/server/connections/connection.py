@@ -188,6 +188,9 @@ class Connection(asyncio.BufferedProtocol):
             self._splitting = False
             if self._slots and self._slots[0].parts is not None:
                 self._flush()
+        if nbytes >= pace.LARGE_READ_BYTES:
+            self._pace.end_turn()
+            self._throttle()
 
     def _arrived(self, frame: memoryview, share: Share | None, *, in_scratch: bool) -> None:
         """Run a complete frame now, or keep it until earlier ones are answered."""
@@ -426,7 +429,7 @@ class Connection(asyncio.BufferedProtocol):
     def is_held(self) -> bool:
         """Whether reading is paused."""
         share = self._frames.share
-        is_busy = self._in_steps or self._in_login or self._pace.muted
+        is_busy = self._in_steps or self._in_login or self._pace.is_yielding or self._pace.muted
         return bool(self._waiting or self._write_paused or is_busy or (share and share.is_waiting))
 
     @property

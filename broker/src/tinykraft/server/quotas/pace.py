@@ -6,6 +6,10 @@ from tinykraft.clock.port import Clock, Timer
 
 # A connection yields to the event loop after this many requests or this much time, since one read may bring thousands.
 REQUESTS_PER_TURN, BUSY_MS_PER_TURN = 250, 20
+# It also yields after a read of at least this size. uvloop reads again, up to 32 times, whenever a read fills the buffer, so each
+# producer's share of a busy broker would follow the size to which the kernel has grown its socket buffer. This is half the
+# scratch buffer, because with TLS a full read brings fewer bytes of requests.
+LARGE_READ_BYTES = 512 * 1024
 
 
 class Pace:
@@ -23,7 +27,12 @@ class Pace:
         """Count a request that began at `began_ms` and has just run, and start yielding if a limit is reached."""
         self._requests_run += 1
         self._busy_ms += self._clock.monotonic_ms() - began_ms
-        if not self.is_yielding and (self._requests_run >= REQUESTS_PER_TURN or self._busy_ms >= BUSY_MS_PER_TURN):
+        if self._requests_run >= REQUESTS_PER_TURN or self._busy_ms >= BUSY_MS_PER_TURN:
+            self.end_turn()
+
+    def end_turn(self) -> None:
+        """Start yielding until the next turn of the event loop."""
+        if not self.is_yielding:
             self.is_yielding = True
             self._clock.call_soon(self._next_turn)
 
