@@ -8,7 +8,7 @@ import dataclasses
 import hashlib
 import json
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -67,11 +67,12 @@ class SoakResults:
             yield Result(version, entry["suite"], entry["seed"], Outcome(**entry["outcome"]))
 
 
-def version_of(root: Path) -> str:
-    """The commit, followed by a digest of the uncommitted changes if there are any."""
+def version_of(root: Path, ignored: Sequence[str] = ()) -> str:
+    """The commit, followed by a digest of the uncommitted changes if there are any outside the paths `ignored`."""
+    paths = ["--", ".", *(f":(exclude){path}" for path in ignored)]
     commit = git(root, "rev-parse", "HEAD").decode().strip()
-    changes = git(root, "diff", "--binary", "--no-ext-diff", "HEAD")
-    for name in git(root, "ls-files", "-z", "--others", "--exclude-standard").split(b"\0")[:-1]:
+    changes = git(root, "diff", "--binary", "--no-ext-diff", "HEAD", *paths)
+    for name in git(root, "ls-files", "-z", "--others", "--exclude-standard", *paths).split(b"\0")[:-1]:
         path = root / name.decode(errors="surrogateescape")
         changes += name + hashlib.sha256(path.read_bytes() if path.is_file() else b"").digest()
     return f"{commit}-{hashlib.sha256(changes).hexdigest()[:12]}" if changes else commit

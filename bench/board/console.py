@@ -29,6 +29,7 @@ from rich.console import Console
 from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
 
+from bench.harness.requirements import NotRun
 from bench.harness.usage import cpu_seconds
 from bench.report import board_table
 from bench.report.table import Figures
@@ -175,7 +176,7 @@ def seconds_to_new_leaders(board: EmbeddedBoard, page: Page, node_id: int) -> fl
     return float(page.evaluate("window.movedAt")) / 1000 - began
 
 
-def main(argv: list[str]) -> int:
+def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./board bench console", description="Measure what watching the cluster costs.")
     parser.add_argument(
         "--rounds", type=int, default=ROUNDS, help=f"with one viewer; a third as many with {MANY} (default {ROUNDS})"
@@ -186,12 +187,17 @@ def main(argv: list[str]) -> int:
     options = parser.parse_args(argv)
     if min(options.rounds, options.seconds, options.kills) < 1:
         parser.error("--rounds, --seconds and --kills must be 1 or more")
+    return options
+
+
+def measure(options: argparse.Namespace) -> list[Figures]:
+    """Start a board and watch it. Raises NotRun without Chromium."""
     console = Console(highlight=False)
     with ExitStack() as stack:
         try:
             chromium = stack.enter_context(open_chromium())
         except BrowserMissing as missing:
-            parser.exit(1, f"bench: {missing}\n")
+            raise NotRun(str(missing)) from missing
         console.print("starting a board")
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="board-bench-"))
         board = stack.enter_context(embedded_board(Path(directory)))
@@ -203,5 +209,11 @@ def main(argv: list[str]) -> int:
         console.print("killing leaders")
         with Visitor(chromium, board.urls["web"]) as visitor:
             found.append(new_leaders(board, visitor.open("/console"), options.kills))
-    board_table.report(TITLE, board_table.rows(found, BOUNDS), write=not options.no_write, settings=f"{options.kills} kills")
+    return found
+
+
+def main(argv: list[str]) -> int:
+    options = arguments(argv)
+    rows = board_table.rows(measure(options), BOUNDS)
+    board_table.report(TITLE, rows, write=not options.no_write, settings=f"{options.kills} kills")
     return 0

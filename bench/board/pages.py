@@ -15,7 +15,9 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 
@@ -29,9 +31,11 @@ from bench.board import small_server, upkeep
 from bench.board.live_likes import likes_seen
 from bench.harness.usage import cpu_seconds, proportional_mb
 from bench.report import board_table
-from bench.report.table import Figures
+from bench.report.table import FAILED, OURS, Figures, Outcome, Outcomes
 
 TITLE = "Pages"
+# The name of the step that measures everything on the seeded board.
+SEEDED = "seeded"
 ROUNDS, REQUESTS, STARTS = 5, 100, 3
 TIMEOUT_SECONDS = 60.0
 # Runs `./board up` without the services in the first arguments.
@@ -187,14 +191,24 @@ def parts() -> dict[str, ModuleType]:
     return {path.stem.removeprefix("pages_"): importlib.import_module(f"{__package__}.{path.stem}") for path in paths}
 
 
-def main(argv: list[str]) -> int:
+def all_bounds() -> dict[str, float]:
+    return BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
+
+
+def step_names() -> list[str]:
+    """Return the steps that do not depend on each other: the seeded board, and each `measure_alone`."""
+    return [SEEDED, *(name for name, part in parts().items() if hasattr(part, "measure_alone"))]
+
+
+def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages and upkeep cost.")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests for each page (default {ROUNDS})")
     parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
     parser.add_argument(
         "--only",
         choices=("reading", "upkeep", "small-server", *parts()),
-        help="upkeep: backup, restore, republish, purge and verify; the others are parts of reading, and are only printed",
+        help="upkeep: backup, restore, republish, purge and verify; small-server: a board under a memory limit; "
+        "the others are parts of reading, and are only printed",
     )
     parser.add_argument(
         "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
@@ -206,39 +220,53 @@ def main(argv: list[str]) -> int:
     options = parser.parse_args(argv)
     if not 0 < options.posts[0] < options.posts[1]:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
-    if options.only == "small-server":
-        rows = board_table.rows([small_server.measure(options.memory_limit)], small_server.BOUNDS)
-        board_table.report(small_server.TITLE, rows, write=False)
-        return 0
+    return options
+
+
+def main(argv: list[str]) -> int:
+    options, rows = arguments(argv), []
     if options.only in parts():
         part = parts()[options.only]
         board_table.report(TITLE, board_table.rows(measure_part(part, options.rounds), part.BOUNDS), write=False)
-        return 0
-    if options.only != "upkeep":
-        bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
-        board_table.report(TITLE, board_table.rows(reading(options), bounds), write=not options.no_write)
-    if options.only != "reading":
+    if options.only == "small-server":
+        rows = board_table.rows([small_server.measure(options.memory_limit)], small_server.BOUNDS)
+        board_table.report(small_server.TITLE, rows, write=False)
+    if options.only in (None, "reading"):
+        rows = board_table.rows_of_parts(dict(measure(options, step_names())), all_bounds())
+        board_table.report(TITLE, rows, write=not options.no_write)
+    if options.only in (None, "upkeep"):
         sizes = f"{options.posts[0]:,} and {options.posts[1]:,} posts"
-        rows = board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS)
-        board_table.report(upkeep.TITLE, rows, write=not options.no_write, settings=sizes)
-    return 0
+        upkeep_rows = board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS)
+        board_table.report(upkeep.TITLE, upkeep_rows, write=not options.no_write, settings=sizes)
+    return int(any(row[-1] == FAILED for row in rows))
 
 
-def reading(options: argparse.Namespace) -> list[Figures]:
+def measure(options: argparse.Namespace, names: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
+    """Run these steps, and yield the outcome of each."""
+    for name in names:
+        outcome = Outcome()
+        if name == SEEDED:
+            outcome.attempt(partial(measure_seeded, options, outcome))
+        else:
+            outcome.attempt(partial(parts()[name].measure_alone, options.rounds))
+        yield name, {OURS: outcome}
+
+
+def measure_seeded(options: argparse.Namespace, outcome: Outcome) -> list[Figures]:
+    """Add all measurements of the seeded board to `outcome`, also after one has failed. Return those of its restarts."""
     console = Console(highlight=False)
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         console.print("starting a board, and seeding it")
         with embedded_board(Path(directory)) as board:
             board.must("seed")
-            console.print("reading")
-            found = [*costs(board, options.rounds), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
-            for part in parts().values():
-                found += part.measure(board, options.rounds) if hasattr(part, "measure") else []
+            outcome.attempt(partial(costs, board, options.rounds))
+            outcome.attempt(lambda: [round_trips(board), sent_again(board), likes_seen(board), memory(board)])
+            for name, part in parts().items():
+                if hasattr(part, "measure"):
+                    console.print(f"{time.strftime('%H:%M:%S')} {name}")
+                    outcome.attempt(partial(part.measure, board, options.rounds))
         console.print("starting it again, with and without web")
-        found += starts(board, options.starts)
-    for part in parts().values():
-        found += part.measure_alone(options.rounds) if hasattr(part, "measure_alone") else []
-    return found
+        return starts(board, options.starts)
 
 
 def measure_part(part: ModuleType, rounds: int) -> list[Figures]:

@@ -16,7 +16,7 @@ from bench.report.table import Figures
 HOME, LIST, HOT_POST, POST = PAGES = ("front page", "list", "post page in a crowd", "post page alone")
 ROW = "CPU of a member's {} with private boards, all processes, {}"
 BOUNDS = {ROW.format(page, "x public"): 1.2 for page in PAGES}
-WARM_UP_REQUESTS = 3
+WARM_UP_REQUESTS, ROUNDS_MAX = 3, 3
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
@@ -39,7 +39,7 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
 
     pages_post.wait_until_idle(pids)
     figures = []
-    for _ in range(rounds):
+    for _ in range(min(rounds, ROUNDS_MAX)):
         # The public half comes last, so that the other parts of the benchmark find nothing private.
         private, public = costs("members", "staff"), costs("everybody", "everybody")
         figures.append(

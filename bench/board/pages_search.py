@@ -42,6 +42,8 @@ VOCABULARY, WORDS_IN_TITLE, WORDS_IN_TEXT = 50_000, 5, 60
 BOARDS, WRITERS = 6, 200
 RARE, RARE_POSTS = "희귀한낱말", 3
 REQUESTS, RATE, SECONDS = 100, 50, 10
+# A slow query is repeated only for this long.
+QUERY_SECONDS_MAX = 1.0
 TIMEOUT_SECONDS, INDEXING_SECONDS = 60.0, 1800.0
 _draw = random.Random(0)
 _SYLLABLES = [chr(0xAC00 + 28 * number) for number in range(399)]
@@ -153,14 +155,15 @@ def _costs(web: ServiceProcess) -> Figures:
     session.trust_env = False
 
     def cpu(path: str, *, has_results: bool = False) -> float:
-        before = cpu_seconds(pids)
-        for _ in range(REQUESTS):
+        before, deadline, count = cpu_seconds(pids), time.monotonic() + QUERY_SECONDS_MAX, 0
+        while count < REQUESTS and time.monotonic() < deadline:
             answer = session.get(web.url + path, timeout=TIMEOUT_SECONDS)
+            count += 1
         answer.raise_for_status()
         # A search that has reached its limit of work is marked as partial, and may have found nothing yet.
         body = answer.json()
         assert bool(body.get("items")) == has_results or body.get("partial"), f"unexpected results at {path}: {body}"
-        return cpu_seconds(pids) - before
+        return (cpu_seconds(pids) - before) / count
 
     wait_until(lambda: session.get(f"{web.url}/v1/search?q=").json()["index"]["state"] == "current", "a current index")
     return {

@@ -24,6 +24,7 @@ from bench.board import bulk
 from bench.board.pages_post import member_session
 from bench.board.postgresql_board import DATABASES, PostgresqlBoard, postgresql_board
 from bench.board.upkeep import wait_for_consumers
+from bench.harness.requirements import NotRun
 from bench.report import board_table
 from bench.report.table import Figures
 
@@ -38,6 +39,7 @@ GROWTH = "{}: CPU, x the seeded board"
 PURGE, DELAY, REFUSED = "purge: CPU per stored text, ms", "purge: longest time from write to list, s", "purge: requests refused"
 REQUEST_BOUNDS = {GROWTH.format(name): 1.5 for name in ("list", "post", "search", "write")}
 PURGE_BOUNDS = {PURGE: 1, DELAY: 2, REFUSED: 0}
+BOUNDS = REQUEST_BOUNDS | PURGE_BOUNDS
 
 
 def log(text: str) -> None:
@@ -61,16 +63,20 @@ def arguments(argv: list[str]) -> argparse.Namespace:
 
 def main(argv: list[str]) -> int:
     options = arguments(argv)
-    try:
-        with postgresql_board() as board:
-            figures = measure(board, options)
-    except PostgresMissing as missing:
-        log(f"bench: {missing}")
-        return 1
-    bounds = {name: bound for name, bound in (REQUEST_BOUNDS | PURGE_BOUNDS).items() if name in figures}
+    figures = measure_new_board(options)
+    bounds = {name: bound for name, bound in BOUNDS.items() if name in figures}
     is_whole = options.only is None and options.posts == POSTS
     board_table.report(TITLE, board_table.rows([figures], bounds), write=is_whole and not options.no_write)
     return int(any(figures[name] > bound for name, bound in bounds.items()))
+
+
+def measure_new_board(options: argparse.Namespace) -> Figures:
+    """Start a board and measure it. Raises NotRun without PostgreSQL."""
+    try:
+        with postgresql_board() as board:
+            return measure(board, options)
+    except PostgresMissing as missing:
+        raise NotRun(str(missing)) from missing
 
 
 def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:

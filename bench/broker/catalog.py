@@ -1,7 +1,7 @@
-"""Lists the broker measurements of `./board bench` by their names for `--only`, and provides the brokers for each.
+"""Lists the broker measurements of `./board bench` by their names for `--only`, in the order in which they run.
 
-A side is either our broker or Apache Kafka. Each function here gets fresh or warmed-up brokers from its `Side`, calls the module
-that does the measuring, and returns the named results (figures). docs/benchmark-details.md describes each measurement.
+Each function here gets fresh or warmed-up brokers from its `Side`, calls the module that does the measuring, and returns the
+named results (figures). docs/benchmark-details.md describes each measurement.
 """
 
 import argparse
@@ -15,6 +15,7 @@ from bench.broker import (
     flushing,
     large_requests,
     maintenance,
+    offered_load,
     parallel_producers,
     perf_tools,
     readers,
@@ -24,92 +25,18 @@ from bench.broker import (
     transactions,
 )
 from bench.broker import measurements as measure
+from bench.broker.sides import LARGE_TOPIC, Side
 from bench.harness import network
-from bench.harness.brokers import (
-    BreakableCluster,
-    Broker,
-    CustomCluster,
-    KafkaBroker,
-    KafkaCluster,
-    OurBroker,
-    OurCluster,
-    SecuredCluster,
-    installed_wheel,
-)
-from bench.harness.memory import drop_page_cache
-from bench.report.table import OURS, SHAPES, Figures
+from bench.harness.brokers import Broker, CustomCluster, OurBroker, installed_wheel
+from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, SHAPES, Figures, Setup
 
-MEGABYTE = 1_000_000
-# The topic that warms up both sides. Cold readers later read it from the start.
-LARGE_TOPIC = "warm-up"
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
-# Secured brokers get these shares of --warm-up and --megabytes: TLS makes both sides slower.
-SECURE_WARM_UP, SECURE_ROUND = 0.4, 0.5
+# A round has these shares of --megabytes with TLS, and with a share group on three brokers, where Kafka is much slower.
+SECURE_ROUND, SHARED_ROUND = 0.5, 0.5
 # The data that is reassigned without and with a throttle, as multiples of --megabytes.
 MOVED, THROTTLED = 5, 0.5
-KINDS = {1: (OurBroker, KafkaBroker), 3: (OurCluster, KafkaCluster)}
-Kind = type[OurBroker] | type[OurCluster] | type[KafkaBroker]
-
-
-class Side:
-    """Starts, warms up and reuses the brokers of one side. After a failure, call `end` so that new ones are started."""
-
-    def __init__(self, kind: Kind, options: argparse.Namespace) -> None:
-        self.name = kind.name
-        self.options = options
-        self._kind = kind
-        self._warm: Broker | None = None
-        self._warm_for_transactions: Broker | None = None
-
-    def fresh(self) -> Broker:
-        """Return new brokers as a context manager. Running ones are stopped first, because the machine cannot hold both."""
-        self.end()
-        return self._kind()
-
-    def with_short_session(self) -> BreakableCluster:
-        self.end()
-        assert issubclass(self._kind, OurCluster | KafkaCluster)
-        return self._kind(SHORT_SESSION)
-
-    def warm(self) -> Broker:
-        """Return running brokers that have already served load, because a cold JVM is half as fast."""
-        if self._warm is None or isinstance(self._warm, SecuredCluster):
-            self.end()
-            self._warm = broker = self._kind()
-            broker.__enter__()
-            measure.first_record(broker)
-            measure.produce(broker, LARGE_TOPIC, 1000, self.options.warm_up * MEGABYTE)
-        drop_page_cache()
-        return self._warm
-
-    def secured(self) -> SecuredCluster:
-        """Return warmed-up brokers with TLS, logins and ACLs."""
-        if not isinstance(self._warm, SecuredCluster):
-            self.end()
-            self._warm = SecuredCluster(self.name, self.options.brokers).__enter__()
-            secure.warm_up(self._warm, int(self.options.warm_up * MEGABYTE * SECURE_WARM_UP))
-        drop_page_cache()
-        return self._warm
-
-    def warm_cluster(self) -> BreakableCluster:
-        """Return a warmed-up cluster of three brokers."""
-        broker = self.warm()
-        assert isinstance(broker, OurCluster | KafkaCluster)
-        return broker
-
-    def warm_for_transactions(self) -> BreakableCluster:
-        """Return a cluster that has also been warmed up with transactions."""
-        broker = self.warm_cluster()
-        if self._warm_for_transactions is not broker:
-            transactions.warm_up(broker)
-            self._warm_for_transactions = broker
-        return broker
-
-    def end(self) -> None:
-        broker, self._warm = self._warm, None
-        if broker is not None:
-            broker.__exit__(None, None, None)
+FEW_ROUNDS = 3
 
 
 # One function for each measurement; `number` is the round, and each round has its own topics.
@@ -121,7 +48,6 @@ def start(side: Side, number: int) -> Figures:
 
 
 def start_wheel(side: Side, number: int) -> Figures:
-    side.end()
     broker = OurBroker(installed_wheel()) if side.name == OURS else side.fresh()
     # Otherwise the broker's first fsync would wait for the files of the installation.
     os.sync()
@@ -130,24 +56,32 @@ def start_wheel(side: Side, number: int) -> Figures:
 
 
 def throughput(side: Side, number: int) -> Figures:
-    broker, total = side.warm(), side.options.megabytes * MEGABYTE
-    produced = measure.produce(broker, f"kilobyte-{number}", 1000, total)
-    return produced | measure.consume(broker, f"kilobyte-{number}", total // 1000, 1000)
+    broker, topic = side.warm(), f"kilobyte-{number}"
+    figures = measure.produce(broker, topic, 1000, side.total_bytes)
+    if side.name != FLOOR:
+        figures |= measure.consume(broker, topic, side.total_bytes // 1000, 1000)
+    measure.delete_topic(broker, topic)
+    return figures
 
 
 def group_joins(side: Side, number: int) -> Figures:
-    """Measure joins on fresh brokers. The heartbeat interval dominates the time, so a cold JVM is no slower."""
-    with side.fresh() as broker:
-        measure.first_record(broker)
-        return consumer_groups.joins(broker, f"joins-{number}")
+    return consumer_groups.joins(side.warm(), f"joins-{number}", number)
 
 
 def small_records(side: Side, number: int) -> Figures:
-    return measure.produce(side.warm(), f"hundred-{number}", 100, side.options.megabytes * MEGABYTE // 4)
+    return measure.produce(side.warm(), f"hundred-{number}", 100, side.total_bytes // 4)
 
 
 def single_records(side: Side, number: int) -> Figures:
+    if side.name == FLOOR:
+        return measure.send_single_records(side.warm(), f"single-{number}", side.options.seconds)[1]
     return measure.single_records(side.warm(), f"single-{number}", side.options.seconds)
+
+
+def load(side: Side, number: int) -> Figures:
+    reference = side.reference
+    maximum = reference.prepared("maximum", lambda: offered_load.maximum(reference.warm(), "maximum", side.total_bytes))
+    return offered_load.latencies(side.warm(), f"load-{number}", maximum, side.options.seconds / 2)
 
 
 def cold_readers(side: Side, number: int) -> Figures:
@@ -155,11 +89,11 @@ def cold_readers(side: Side, number: int) -> Figures:
 
 
 def producers(side: Side, number: int) -> Figures:
-    return parallel_producers.produce_at_once(side.warm(), f"producers-{number}", side.options.megabytes * MEGABYTE)
+    return parallel_producers.produce_at_once(side.warm(), f"producers-{number}", side.total_bytes)
 
 
 def flush(side: Side, number: int) -> Figures:
-    return flushing.flush_each_record(side.warm(), f"flush-{number}", side.options.seconds)
+    return flushing.flush_each_record(side.warm(), f"flush-{number}", side.options.seconds / 2)
 
 
 def many_partitions(side: Side, number: int) -> Figures:
@@ -169,16 +103,17 @@ def many_partitions(side: Side, number: int) -> Figures:
 
 
 def kafka_tools(side: Side, number: int) -> Figures:
-    return perf_tools.perf_tools(side.warm(), f"tools-{number}", side.options.megabytes * MEGABYTE)
+    return perf_tools.perf_tools(side.warm(), f"tools-{number}", side.total_bytes)
 
 
 def share_groups(side: Side, number: int) -> Figures:
-    return share_consumers.throughput(side.warm(), f"shared-{number}", side.options.megabytes * MEGABYTE)
+    total = side.total_bytes if side.options.brokers == 1 else int(side.total_bytes * SHARED_ROUND)
+    return share_consumers.throughput(side.warm(), f"shared-{number}", total)
 
 
 def memory(side: Side, number: int) -> Figures:
     broker = side.warm()
-    measure.produce(broker, f"memory-{number}", 1000, side.options.megabytes * MEGABYTE)
+    measure.produce(broker, f"memory-{number}", 1000, side.total_bytes)
     return measure.memory_after_load(broker)
 
 
@@ -187,16 +122,17 @@ def stalled_readers(side: Side, number: int) -> Figures:
 
 
 def commits(side: Side, number: int) -> Figures:
-    return transactions.commits(side.warm_for_transactions(), f"transactions-{number}", side.options.seconds)
+    return transactions.commits(_warm_for_transactions(side), f"transactions-{number}", side.options.seconds)
 
 
 def read_committed(side: Side, number: int) -> Figures:
-    total = side.options.megabytes * MEGABYTE // 2
-    return transactions.read_committed(side.warm_for_transactions(), f"read-committed-{number}", total)
+    broker = _warm_for_transactions(side)
+    topics = side.prepared("read-committed", lambda: transactions.write_transactions(broker, side.total_bytes // 2))
+    return transactions.read_committed(broker, topics)
 
 
 def kill_coordinator(side: Side, number: int) -> Figures:
-    return transactions.kill_coordinator(side.warm_for_transactions(), f"kill-coordinator-{number}")
+    return transactions.kill_coordinator(_warm_for_transactions(side), f"kill-coordinator-{number}")
 
 
 def transactional_ids(side: Side, number: int) -> Figures:
@@ -206,54 +142,58 @@ def transactional_ids(side: Side, number: int) -> Figures:
 
 
 def kill(side: Side, number: int) -> Figures:
-    broker = side.warm_cluster()
+    broker = side.warm()
     return _outage("leader killed", failover.break_leader(broker, f"kill-{number}", broker.kill, broker.start))
 
 
 def kill_controller(side: Side, number: int) -> Figures:
-    broker = side.warm_cluster()
+    broker = side.warm()
     outage_seconds = failover.break_leader(broker, f"kill-controller-{number}", broker.kill, broker.start, controller=True)
     return _outage("leader killed that is the controller", outage_seconds)
 
 
 def kill_short_session(side: Side, number: int) -> Figures:
-    with side.with_short_session() as broker:
+    with side.fresh(SHORT_SESSION) as broker:
         measure.first_record(broker)
         outage_seconds = failover.break_leader(broker, "kill", broker.kill, broker.start)
     return _outage("leader killed, sessions of 1 s", outage_seconds)
 
 
 def stop(side: Side, number: int) -> Figures:
-    broker = side.warm_cluster()
+    broker = side.warm()
     return _outage("leader stopped (SIGSTOP)", failover.break_leader(broker, f"stop-{number}", broker.pause, broker.resume))
 
 
 def cut_off(side: Side, number: int) -> Figures:
-    side.end()
-    with network.SwitchedCluster(side.name) as broker:
-
-        def measured() -> float:
-            broker.start()
+    def measured() -> float:
+        with network.SeparateHosts(side.name) as broker:
             measure.first_record(broker)
             return failover.break_leader(broker, "cut", broker.cut, broker.join)
 
-        return _outage("leader cut off (packets dropped)", network.run_in_network(broker.switch, measured))
+    return _outage("leader cut off (packets dropped)", network.run_in_network(network.new_network(), measured))
+
+
+def create_partitions(side: Side, number: int) -> Figures:
+    return failover.create_partitions(side.warm(), f"created-{number}")
 
 
 def growth(side: Side, number: int) -> Figures:
-    return failover.growth(side.warm_cluster(), number)
+    figures = failover.growth(side.warm(), f"growth-{number}")
+    side.end()
+    return figures
 
 
 def move(side: Side, number: int) -> Figures:
-    return reassignment.move(side.warm(), f"move-{number}", side.options.megabytes * MEGABYTE * MOVED)
+    broker, total = side.warm(), side.total_bytes * MOVED
+    side.prepared("move", lambda: reassignment.fill_for_moves(broker, "moved", total))
+    return reassignment.move(broker, "moved", number, total)
 
 
 def throttle(side: Side, number: int) -> Figures:
-    return reassignment.throttled_move(side.warm(), f"throttle-{number}", int(side.options.megabytes * MEGABYTE * THROTTLED))
+    return reassignment.throttled_move(side.warm(), f"throttle-{number}", int(side.total_bytes * THROTTLED))
 
 
 def nine_nodes(side: Side, number: int) -> Figures:
-    side.end()
     with CustomCluster(side.name, len(reassignment.RACKS), controllers=3, racks=reassignment.RACKS) as broker:
         return reassignment.idle_memory(broker) | reassignment.rebalance(broker, "rebalanced")
 
@@ -264,7 +204,6 @@ def plan(side: Side, number: int) -> Figures:
 
 def kill_in_shapes(side: Side, number: int) -> Figures:
     """Kill a leader in each cluster layout. With combined nodes it is also the active controller, which is the harder case."""
-    side.end()
     figures: Figures = {}
     for shape, (controllers, count) in SHAPES.items():
         with CustomCluster(side.name, count, controllers=controllers) as broker:
@@ -275,7 +214,7 @@ def kill_in_shapes(side: Side, number: int) -> Figures:
 
 def secured(side: Side, number: int) -> Figures:
     broker = side.secured()
-    figures = secure.throughput(broker, number, int(side.options.megabytes * MEGABYTE * SECURE_ROUND))
+    figures = secure.throughput(broker, number, int(side.total_bytes * SECURE_ROUND))
     if side.options.brokers == 1:
         figures |= secure.cost_of_acls(broker, number) | secure.logins(broker, number)
         # Only in the first round, because later rounds would reuse the memory that it has freed.
@@ -284,8 +223,13 @@ def secured(side: Side, number: int) -> Figures:
 
 
 def stored_data(side: Side, number: int) -> Figures:
-    side.end()
     return maintenance.longest_waits()
+
+
+def _warm_for_transactions(side: Side) -> Broker:
+    broker = side.warm()
+    side.prepared("transactions", lambda: transactions.warm_up(broker))
+    return broker
 
 
 def _outage(what: str, seconds: float) -> Figures:
@@ -300,9 +244,18 @@ def once(options: argparse.Namespace, side: str) -> int:
     return 1
 
 
-def ours_every_round(options: argparse.Namespace, side: str) -> int:
-    """Skip Apache Kafka, for figures whose bound is absolute."""
-    return int(options.rounds) if side == OURS else 0
+def few_rounds(options: argparse.Namespace, side: str) -> int:
+    """Run Apache Kafka only once, for figures that have an absolute bound and no ratio."""
+    return min(options.rounds, FEW_ROUNDS) if side == OURS else 1
+
+
+def ours_few_rounds(options: argparse.Namespace, side: str) -> int:
+    return few_rounds(options, side) if side == OURS else 0
+
+
+def starts(options: argparse.Namespace, side: str) -> int:
+    """Only the start of one broker has a ratio."""
+    return int(options.rounds if options.brokers == 1 or side == OURS else min(options.rounds, 2))
 
 
 def ours_once(options: argparse.Namespace, side: str) -> int:
@@ -317,44 +270,57 @@ def kills(options: argparse.Namespace, side: str) -> int:
 
 @dataclass(frozen=True)
 class Measurement:
-    """A measuring function, the number of its rounds on a side, and the cluster sizes that it supports."""
+    """A measuring function, the number of its rounds on a side, and the setups that it supports."""
 
     run: Callable[[Side, int], Figures]
     times: Callable[[argparse.Namespace, str], int] = every_round
-    brokers: tuple[int, ...] = (1, 3)
+    setups: tuple[Setup, ...] = (1, 3)
+    # The setup in which it runs only if `--only` names it.
+    unpublished: Setup | None = None
+    baselines: tuple[str, ...] = ()
+    # The warmed-up brokers are stopped before it.
+    has_own_brokers: bool = False
+    # Kafka gets an uncounted round first, because the general warm-up does not reach this code.
+    has_warm_up_round: bool = False
+    # It waits for a timer and needs hardly any CPU time, so the sides run at the same time.
+    only_waits: bool = False
 
 
-# In the order in which they run.
+# The measurements on warmed-up brokers follow each other, so that these are started only once. Those that kill come last among
+# them, because a restarted JVM is cold.
 MEASUREMENTS = {
-    "start": Measurement(start),
-    "start-wheel": Measurement(start_wheel, brokers=(1,)),
-    "throughput": Measurement(throughput),
-    "small-records": Measurement(small_records),
-    "single-records": Measurement(single_records),
+    "start": Measurement(start, starts, has_own_brokers=True),
+    "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
+    "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
+    "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
+    "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
+    "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
-    "flush": Measurement(flush),
-    "kafka-tools": Measurement(kafka_tools),
-    "share-consumers": Measurement(share_groups),
+    "flush": Measurement(flush, unpublished=1),
+    "kafka-tools": Measurement(kafka_tools, has_warm_up_round=True),
+    "share-consumers": Measurement(share_groups, has_warm_up_round=True),
     "memory": Measurement(memory, once),
-    "stalled-readers": Measurement(stalled_readers, once),
-    "transactions": Measurement(commits, brokers=(3,)),
-    "read-committed": Measurement(read_committed, brokers=(3,)),
-    "move": Measurement(move, brokers=(3,)),
-    "throttle": Measurement(throttle, brokers=(3,)),
+    "group-joins": Measurement(group_joins, unpublished=3, has_warm_up_round=True),
+    "transactions": Measurement(commits, setups=(3,)),
+    "read-committed": Measurement(read_committed, setups=(3,)),
+    "move": Measurement(move, setups=(3,), has_warm_up_round=True),
+    "create-partitions": Measurement(create_partitions, setups=(3,), has_warm_up_round=True),
+    "stalled-readers": Measurement(stalled_readers, once, only_waits=True),
+    "throttle": Measurement(throttle, once, (3,), only_waits=True),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
-    "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
-    "group-joins": Measurement(group_joins),
-    "large-requests": Measurement(many_partitions, ours_every_round),
-    "maintenance": Measurement(stored_data, ours_once, (1,)),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),
-    "stop": Measurement(stop, once, (3,)),
+    "stop": Measurement(stop, once, (3,), only_waits=True),
     "growth": Measurement(growth, once, (3,)),
-    "kill-short-session": Measurement(kill_short_session, kills, (3,)),
-    "nine-nodes": Measurement(nine_nodes, once, (3,)),
-    "plan": Measurement(plan, ours_every_round, (3,)),
-    "kill-in-shapes": Measurement(kill_in_shapes, kills, (3,)),
-    "cut-off": Measurement(cut_off, once, (3,)),
-    "secure": Measurement(secured),
+    "transactional-ids": Measurement(transactional_ids, ours_once, (3,), has_own_brokers=True),
+    "large-requests": Measurement(many_partitions, ours_few_rounds, unpublished=1, has_own_brokers=True),
+    "maintenance": Measurement(stored_data, ours_once, (1,), has_own_brokers=True),
+    "kill-short-session": Measurement(kill_short_session, few_rounds, (3,), has_own_brokers=True),
+    "nine-nodes": Measurement(nine_nodes, once, (3,), has_own_brokers=True),
+    "plan": Measurement(plan, ours_few_rounds, (3,), has_own_brokers=True),
+    "kill-in-shapes": Measurement(kill_in_shapes, few_rounds, (3,), has_own_brokers=True),
+    "cut-off": Measurement(cut_off, once, (3,), has_own_brokers=True, only_waits=True),
+    # It comes last, because it leaves its secured brokers running.
+    "secure": Measurement(secured, has_own_brokers=True, has_warm_up_round=True),
 }

@@ -3,7 +3,6 @@
 Both brokers use their default heartbeat interval of 5 s. All members are librdkafka consumers in this process.
 """
 
-import statistics
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
@@ -11,13 +10,13 @@ from contextlib import ExitStack, closing
 from confluent_kafka import Consumer, ConsumerGroupState, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from bench.broker.measurements import create_topic
+from bench.broker.measurements import create_topic, delete_topic
 from bench.harness.brokers import Broker, client_settings
 from bench.report.table import Figures
 
 MEMBERS, PARTITIONS_EACH = 100, 3
-# Seconds before each join. The members' heartbeats come close together, and joins should fall everywhere between them.
-DELAYS_S = (1.25, 2.5, 3.75)
+# Seconds before the join, by round. The members' heartbeats come close together, and joins should fall everywhere between them.
+DELAYS_S = (2.5, 1.5, 3.5, 0.5, 4.5)
 RECORD_EVERY_S, DESCRIBE_EVERY_S, ROUND_S, TIMEOUT_S = 0.25, 0.1, 0.02, 120
 NAME = "join to 100 members"
 
@@ -100,30 +99,28 @@ class Group:
         self._producer.flush(TIMEOUT_S)
 
 
-def joins(broker: Broker, topic: str, members: int = MEMBERS) -> Figures:
-    """Let three members join one after the other, and return the mean rebalance times."""
-    partitions = (members + len(DELAYS_S)) * PARTITIONS_EACH
+def joins(broker: Broker, topic: str, number: int, members: int = MEMBERS) -> Figures:
+    """Let one more member join a stable group, and return the rebalance times. `number` is the round."""
+    partitions = (members + 1) * PARTITIONS_EACH
     create_topic(broker, topic, partitions=partitions)
-    settled, stable, gaps, paused = [], [], [], 0
     with ExitStack() as stack:
         group = stack.enter_context(closing(Group(broker, topic, partitions)))
         group.members += [stack.enter_context(closing(Member(broker, topic))) for _ in range(members)]
         group.run_until(lambda: group.is_balanced() and group.is_stable())
-        for delay in DELAYS_S:
-            group.run_for(delay)
-            before = {member: set(member.owned) for member in group.members}
-            for member in before:
-                member.reset_counters()
-            began = time.monotonic()
-            group.members.append(stack.enter_context(closing(Member(broker, topic))))
-            settled.append(group.run_until(group.is_balanced) - began)
-            stable.append(group.run_until(group.is_stable) - began)
-            keepers = [member for member, owned in before.items() if member.owned == owned]
-            paused += sum(bool(member.revoked) for member in keepers)
-            gaps += [max(member.longest_gap_s, time.monotonic() - member.last_record_s) for member in keepers]
+        group.run_for(DELAYS_S[number % len(DELAYS_S)])
+        before = {member: set(member.owned) for member in group.members}
+        for member in before:
+            member.reset_counters()
+        began = time.monotonic()
+        group.members.append(stack.enter_context(closing(Member(broker, topic))))
+        settled, stable = group.run_until(group.is_balanced) - began, group.run_until(group.is_stable) - began
+        keepers = [member for member, owned in before.items() if member.owned == owned]
+        paused = sum(bool(member.revoked) for member in keepers)
+        longest_gap = max(max(member.longest_gap_s, time.monotonic() - member.last_record_s) for member in keepers)
+    delete_topic(broker, topic)
     return {
-        f"{NAME}, s until all partitions have their new owners": statistics.mean(settled),
-        f"{NAME}, s until the group is Stable": statistics.mean(stable),
+        f"{NAME}, s until all partitions have their new owners": settled,
+        f"{NAME}, s until the group is Stable": stable,
         f"{NAME}, members that keep their partitions and pause": paused,
-        f"{NAME}, their longest wait for a record (4 a second), s": max(gaps),
+        f"{NAME}, their longest wait for a record (4 a second), s": longest_gap,
     }

@@ -21,6 +21,7 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     TopicData,
 )
 
+from bench.broker.measurements import delete_topic
 from bench.harness.brokers import BreakableCluster, Broker
 from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
@@ -30,6 +31,8 @@ RATE = 200
 QUIET_SECONDS = 1.0
 PARTITIONS_OF_GROWTH = 1000
 IDLE_SECONDS = 10.0
+# Brokers have finished their background work when they use less than this share of a core. Kafka may never get there.
+QUIET_SHARE, QUIET_WAITS_MAX = 0.5, 8
 NODES = (1, 2, 3)
 # Producer settings that keep the client's own backoff out of the measured failover time.
 QUICK_RETRIES: dict[str, object] = {
@@ -190,33 +193,52 @@ def break_leader(
     return max((b - a for a, b in pairwise(times)), default=float("inf"))
 
 
-def growth(broker: BreakableCluster, number: int) -> Figures:
-    """Measure creating 1,000 partitions, their idle CPU time, and the failover of the third that one broker leads."""
+def create_partitions(broker: Broker, topic: str) -> Figures:
+    """Measure the seconds until 1,000 new partitions have leaders. The brokers are left without them, and idle."""
+    seconds = _seconds_to_create(broker, topic)
+    _wait_until_quiet(broker)
+    delete_topic(broker, topic)
+    _wait_until_quiet(broker)
+    return {"1,000 partitions created, s": seconds}
+
+
+def growth(broker: BreakableCluster, topic: str) -> Figures:
+    """Measure the idle CPU time of 1,000 partitions, and the failover of the third that one broker leads. That one stays down."""
+    _seconds_to_create(broker, topic)
+    _wait_until_quiet(broker)
+    cpu = cpu_seconds(broker.pids)
+    time.sleep(IDLE_SECONDS)
+    idle = (cpu_seconds(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100
+    admin, active = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0}), controller_of(broker)
+    _wait_for_leaders(admin, topic)
+    victim = next(node for node in NODES if node != active)
+    moment = time.monotonic()
+    broker.kill(victim)
+    _wait_for_leaders(admin, topic, victim)
+    moved = time.monotonic() - moment
+    return {"1,000 partitions, idle CPU of a broker, % of a core": idle, "a third of 1,000 partitions moved, s": moved}
+
+
+def _seconds_to_create(broker: Broker, topic: str) -> float:
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
-    topic = f"growth-{number}"
     began = time.monotonic()
     for future in admin.create_topics([NewTopic(topic, PARTITIONS_OF_GROWTH, 3)], operation_timeout=60).values():
         future.result(TIMEOUT_SECONDS)
+    _wait_for_leaders(admin, topic)
+    return time.monotonic() - began
 
-    def all_have_leaders(dead_node: int = 0) -> bool:
+
+def _wait_for_leaders(admin: AdminClient, topic: str, dead_node: int = 0) -> None:
+    def all_have_leaders() -> bool:
         partitions = admin.list_topics(topic, timeout=30).topics[topic].partitions.values()
         return len(partitions) == PARTITIONS_OF_GROWTH and all(p.leader > 0 and p.leader != dead_node for p in partitions)
 
     poll_until(all_have_leaders, bool)
-    created = time.monotonic() - began
-    time.sleep(QUIET_SECONDS * 3)
-    cpu = cpu_seconds(broker.pids)
-    time.sleep(IDLE_SECONDS)
-    idle = (cpu_seconds(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100
-    active = controller_of(broker)
-    victim = next(node for node in NODES if node != active)
-    moment = time.monotonic()
-    broker.kill(victim)
-    poll_until(lambda: all_have_leaders(victim), bool)
-    moved = time.monotonic() - moment
-    broker.start(victim)
-    return {
-        "1,000 partitions created, s": created,
-        "1,000 partitions, idle CPU of a broker, % of a core": idle,
-        "a third of 1,000 partitions moved, s": moved,
-    }
+
+
+def _wait_until_quiet(broker: Broker) -> None:
+    for _ in range(QUIET_WAITS_MAX):
+        before = cpu_seconds(broker.pids)
+        time.sleep(QUIET_SECONDS)
+        if cpu_seconds(broker.pids) - before < QUIET_SHARE * QUIET_SECONDS:
+            return

@@ -5,16 +5,21 @@ TC_POOLING_INTERVAL gives another number of seconds.
 """
 
 import argparse
-import statistics
 import time
+from unittest import mock
 
 from broker_image import LocalKafkaContainer, build
 from confluent_kafka import Producer
-from rich.console import Console
+from testcontainers.core.config import testcontainers_config
 
-from bench.report import document
+from bench.harness.requirements import require_docker
+from bench.report import board_table
+from bench.report.table import MISSED, Figures
 
-BOUND_SECONDS = 2.0
+TITLE = "The broker's image"
+DEFAULT, KRAFT, POLLING = (f"start to first acknowledged record{how}, s" for how in ("", " with_kraft()", " with fast polling"))
+BOUNDS = {DEFAULT: 2.0, KRAFT: 2.0}
+FAST_POLLING_SECONDS = 0.05
 ROUNDS = 5
 DELIVERY_TIMEOUT_SECONDS = 30
 
@@ -32,18 +37,21 @@ def seconds_to_first_record(container: LocalKafkaContainer) -> float:
     return seconds
 
 
+def measure() -> list[Figures]:
+    """Build the image, and start it in each way. Raises NotRun without a Docker engine."""
+    require_docker()
+    build()
+    found = []
+    for _ in range(ROUNDS):
+        found.append({DEFAULT: seconds_to_first_record(LocalKafkaContainer())})
+        found.append({KRAFT: seconds_to_first_record(LocalKafkaContainer().with_kraft())})
+        with mock.patch.object(testcontainers_config, "sleep_time", FAST_POLLING_SECONDS):
+            found.append({POLLING: seconds_to_first_record(LocalKafkaContainer())})
+    return found
+
+
 def main(argv: list[str]) -> int:
     argparse.ArgumentParser(prog="./board bench image", description=__doc__).parse_args(argv)
-    console = Console(highlight=False, markup=False, soft_wrap=True)
-    try:
-        build()
-    except (AssertionError, FileNotFoundError) as error:
-        console.print(f"bench: the image could not be built; it needs a Docker engine: {error}")
-        return 1
-    console.print(f"{document.circumstances()}; medians of {ROUNDS} starts; bound {BOUND_SECONDS} s")
-    medians = []
-    for mode, make in {"default mode": LocalKafkaContainer, "with_kraft()": lambda: LocalKafkaContainer().with_kraft()}.items():
-        times = [seconds_to_first_record(make()) for _ in range(ROUNDS)]
-        medians.append(statistics.median(times))
-        console.print(f"{mode}: {medians[-1]:.2f} s ({min(times):.2f} to {max(times):.2f})")
-    return int(max(medians) > BOUND_SECONDS)
+    rows = board_table.rows(measure(), BOUNDS)
+    board_table.report(TITLE, rows, write=False)
+    return int(any(row[-1] == MISSED for row in rows))

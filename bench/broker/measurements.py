@@ -146,7 +146,18 @@ def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
     stop, ready = threading.Event(), threading.Event()
     thread = threading.Thread(target=_receive, args=(broker, topic, received, stop, ready), daemon=True)
     thread.start()
-    ready.wait(TIMEOUT_SECONDS)
+    try:
+        ready.wait(TIMEOUT_SECONDS)
+        sent, acknowledged = send_single_records(broker, topic, seconds)
+        wait_until(lambda: len(received) >= len(sent), f"all {len(sent)} single records to be consumed from {broker.name}", 10)
+    finally:
+        stop.set()
+        thread.join()
+    return acknowledged | _latencies("produced to consumed", [received[value] - began for value, began in sent.items()])
+
+
+def send_single_records(broker: Broker, topic: str, seconds: float) -> tuple[dict[bytes, float], Figures]:
+    """Send 250 single records a second. Return when each value was sent, and the latency of the acknowledgements."""
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "acks": "all", "linger.ms": 0})
     sent: dict[bytes, float] = {}
     acknowledged: list[float] = []
@@ -161,22 +172,14 @@ def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
             producer.poll(1)
         if done[0] is not None:
             raise KafkaException(done[0])
-        acknowledged.append((time.monotonic() - began) * 1000)
+        acknowledged.append(time.monotonic() - began)
         time.sleep(max(0.0, due - time.monotonic()))
-    try:
-        wait_until(lambda: len(received) >= len(sent), f"all {len(sent)} single records to be consumed from {broker.name}", 10)
-    finally:
-        stop.set()
-        thread.join()
-    consumed = [(received[value] - began) * 1000 for value, began in sent.items()]
+    return sent, _latencies("acknowledged", acknowledged)
+
+
+def _latencies(name: str, seconds: list[float]) -> Figures:
     # The first second warms connections up.
-    acknowledged, consumed = acknowledged[SINGLE_RATE:], consumed[SINGLE_RATE:]
-    return {
-        "acknowledged p50, ms": percentile(acknowledged, 0.5),
-        "acknowledged p99, ms": percentile(acknowledged, 0.99),
-        "produced to consumed p50, ms": percentile(consumed, 0.5),
-        "produced to consumed p99, ms": percentile(consumed, 0.99),
-    }
+    return {f"{name} p{share}, ms": percentile(seconds[SINGLE_RATE:], share / 100) * 1000 for share in (50, 99)}
 
 
 def _receive(broker: Broker, topic: str, received: dict[bytes, float], stop: threading.Event, ready: threading.Event) -> None:
@@ -199,7 +202,7 @@ def create_topic(broker: Broker, topic: str, *, partitions: int = PARTITIONS, se
 
 
 def delete_topic(broker: Broker, topic: str) -> None:
-    """Delete a topic to free its disk space; seven rounds with three brokers write 100 GB."""
+    """Delete a topic to free its disk space; a run with three brokers writes 100 GB."""
     admin = AdminClient({**client_settings(broker), "log_level": 0})
     admin.delete_topics([topic])[topic].result()
 

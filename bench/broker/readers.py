@@ -80,11 +80,11 @@ def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
 
 
 def _read(bootstrap_servers: str, topic: str) -> None:
-    """Run one reader process, which reads the topic from offset 0 to its end."""
+    """Run one reader process, which reads the topic from offset 0 until it has half of the records."""
     with closing(Consumer({"bootstrap.servers": bootstrap_servers, **CONSUMER})) as consumer:
         ends = [consumer.get_watermark_offsets(TopicPartition(topic, index), TIMEOUT_SECONDS)[1] for index in range(PARTITIONS)]
         wait_for_start()
-        read_all(consumer, topic, sum(ends))
+        read_all(consumer, topic, sum(ends) // 2)
 
 
 def stalled_readers(broker: Broker, topic: str) -> Figures:

@@ -47,15 +47,19 @@ PLANNED_TOPICS, PLANNED_PARTITIONS = 100, 100
 Assignment = Sequence[list[int]]
 
 
-def move(broker: Broker, topic: str, total_bytes: int) -> Figures:
-    """Each of three brokers passes a partition to the next one, while a steady writer uses another topic on all three."""
+def fill_for_moves(broker: Broker, topic: str, total_bytes: int) -> None:
     _fill(broker, topic, [[1], [2], [3]], total_bytes)
-    writer = SteadyWriter(broker, f"beside-{topic}")
+
+
+def move(broker: Broker, topic: str, number: int, total_bytes: int) -> Figures:
+    """Each of three brokers passes its partition to the next one, while a steady writer uses another topic on all three."""
+    with Connections(broker.bootstrap_servers, "bench") as connections:
+        target = [[node_id % 3 + 1] for (node_id,) in _assignment(connections, topic)]
+    writer = SteadyWriter(broker, f"beside-{topic}-{number}")
     with resident_free_memory(2 * total_bytes), ThreadPoolExecutor(1) as pool:
         drop_page_cache()
-        moving = pool.submit(_seconds_to_move, broker, topic, [[2], [3], [1]])
+        moving = pool.submit(_seconds_to_move, broker, topic, target)
         p99 = writer.p99_ms_until([moving])
-    delete_topic(broker, topic)
     size = f"{total_bytes / 1e9:g} GB"
     return {f"{size} moved, s": moving.result(), f"acknowledged p99 while {size} move, ms": p99}
 

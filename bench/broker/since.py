@@ -12,11 +12,11 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from peers.earlier import ROOT, SOURCES, Earlier, unpack
+from peers.earlier import ROOT, SOURCES, unpack
 from rich.console import Console
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import check
@@ -29,7 +29,7 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from bench.broker.measurements import single_records
-from bench.harness.brokers import OurCluster
+from bench.harness.brokers import EarlierCluster, OurCluster
 from bench.harness.usage import cpu_seconds
 from bench.report.table import MISSED, ratios, spread
 
@@ -134,12 +134,9 @@ def compare(old: ProfiledBroker, new: ProfiledBroker, ask: SendRequest) -> bool:
     return loss <= LOSS_PERCENT_MAX
 
 
-def compare_single_records(commit: str, earlier: Earlier) -> None:
+def compare_single_records(commit: str) -> None:
     """Print the latencies of single records, alternating between an old and a new cluster that run side by side."""
-    with ExitStack() as stack:
-        with earlier():
-            old = stack.enter_context(OurCluster())
-        new = stack.enter_context(OurCluster())
+    with EarlierCluster(commit) as old, OurCluster() as new:
         turns = [
             [single_records(cluster, f"single-{turn}", LATENCY_SECONDS) for cluster in (old, new)]
             for turn in range(LATENCY_TURNS)
@@ -159,11 +156,11 @@ def main(argv: list[str]) -> int:
     commit = options.commit
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         try:
-            earlier = unpack(commit, Path(directory))
+            unpack(commit, Path(directory))
         except subprocess.CalledProcessError as error:
             parser.error(f"git has no broker at {commit}: {(error.stderr or b'').decode().strip()}")
         if options.single_records:
-            compare_single_records(commit, earlier)
+            compare_single_records(commit)
             return 0
         with broker_of(Path(directory)) as old, broker_of(ROOT) as new:
             console.print(f"{'for a request':16} {commit[:8]:>8} {'here':>8}")

@@ -44,7 +44,7 @@ JAVA_SOURCE = Path(__file__).with_name("Commits.java")
 RECORDS, RECORD_BYTES = 100, 100
 # The size of the transactions in the `read_committed` measurement.
 LARGE_RECORDS, LARGE_RECORD_BYTES = 1000, 1000
-ABORT_EVERY, READINGS = 10, 5
+ABORT_EVERY, READINGS = 10, 3
 # The first transactions of a producer open its connections.
 UNCOUNTED_SECONDS = 1.0
 WARM_UP_PRODUCERS, WARM_UP_SECONDS = 8, 15.0
@@ -138,23 +138,29 @@ def _commit_figures(client: str, times: list[tuple[float, float]]) -> Figures:
     }
 
 
-def read_committed(broker: Broker, topic: str, total_bytes: int) -> Figures:
-    """Measure the committed bytes read per second, without aborted transactions and with a tenth aborted."""
-    figures, value = {}, os.urandom(LARGE_RECORD_BYTES)
+def write_transactions(broker: Broker, total_bytes: int) -> dict[str, tuple[str, int]]:
+    """Fill a topic without aborted transactions, and one with a tenth. Return each topic and its committed records, by figure."""
+    topics, value = {}, os.urandom(LARGE_RECORD_BYTES)
     for name, aborts in [("read_committed 1 kB, MB/s", False), ("read_committed 1 kB, a tenth aborted, MB/s", True)]:
-        own = f"{topic}-{aborts}".lower()
-        create_topic(broker, own)
-        committer = Committer(broker, own, own)
+        topic = f"read-committed-{aborts}".lower()
+        create_topic(broker, topic)
+        committer = Committer(broker, topic, topic)
         for number in range(total_bytes // (LARGE_RECORDS * LARGE_RECORD_BYTES)):
             committer.write(LARGE_RECORDS, value, commit=not aborts or number % ABORT_EVERY != 0)
-        records = LARGE_RECORDS * len(committer.commits)
-        # The first reading warms the broker up for the others.
-        _read_committed(broker, own, records)
+        topics[name] = topic, LARGE_RECORDS * len(committer.commits)
+    return topics
+
+
+def read_committed(broker: Broker, topics: dict[str, tuple[str, int]]) -> Figures:
+    """Measure the committed bytes read per second from the topics of `write_transactions`."""
+    figures = {}
+    for name, (topic, records) in topics.items():
+        # The first reading fills the page cache for the others.
+        _read_committed(broker, topic, records)
         # Most of the time goes to the client's first use of its memory.
-        with resident_free_memory(2 * total_bytes):
-            seconds = statistics.median(_read_committed(broker, own, records) for _ in range(READINGS))
+        with resident_free_memory(2 * records * LARGE_RECORD_BYTES):
+            seconds = statistics.median(_read_committed(broker, topic, records) for _ in range(READINGS))
         figures[name] = records * LARGE_RECORD_BYTES / 1e6 / seconds
-        delete_topic(broker, own)
     return figures
 
 

@@ -19,6 +19,7 @@ from typing import Any, Protocol, Self
 
 import wheels
 from peers.apache_kafka import HOST, ApacheKafka
+from peers.earlier import unpack
 from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
 
@@ -73,7 +74,7 @@ class OurBroker:
         assert self.process is not None
         return [self.process.pid]
 
-    def __enter__(self) -> Self:
+    def command(self) -> list[str]:
         listeners = f"PLAINTEXT://{HOST}:{self.port},CONTROLLER://{HOST}:{self.controller_port}"
         overrides = {
             "listeners": listeners,
@@ -82,10 +83,12 @@ class OurBroker:
             "log.dirs": str(self.directory / "data"),
         }
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
-        command = [str(self.program), "start", *arguments]
+        return [str(self.program), "start", *arguments]
+
+    def __enter__(self) -> Self:
         self.started_at = time.monotonic()
         with (self.directory / "log").open("wb") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -97,6 +100,15 @@ class OurBroker:
             self.process.kill()
             self.process.wait()
         shutil.rmtree(self.directory, ignore_errors=True)
+
+
+class FloorServer(OurBroker):
+    """The server of floor.py, which only answers."""
+
+    name = "the floor"
+
+    def command(self) -> list[str]:
+        return [sys.executable, "-P", str(Path(__file__).with_name("floor.py")), str(self.port)]
 
 
 @cache
@@ -156,6 +168,23 @@ class OurCluster:
 
     def start(self, node_id: int) -> None:
         self.cluster.start(node_id)
+
+
+class EarlierCluster(OurCluster):
+    """Three of our brokers as they were at a commit. Entering raises CalledProcessError if git has no broker there."""
+
+    def __init__(self, commit: str) -> None:
+        super().__init__()
+        self.name = commit
+        self._sources = tempfile.TemporaryDirectory(prefix="board-bench-")
+
+    def __enter__(self) -> Self:
+        with unpack(self.name, Path(self._sources.name))():
+            return super().__enter__()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        super().__exit__(kind, error, trace)
+        self._sources.cleanup()
 
 
 class KafkaBroker:

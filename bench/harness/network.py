@@ -1,38 +1,41 @@
-"""Runs three brokers in separate network namespaces, joined by a Linux bridge that can drop all packets of one of them.
+"""Runs three brokers on separate hosts: network namespaces, joined by a router that delays packets or drops those of one host.
 
-This simulates a network partition. It differs from killing a broker, which closes its connections, and from suspending one, whose
-kernel still acknowledges packets. It needs Linux, root and iproute2. The namespaces are anonymous, so they disappear with their
-last thread or process.
+Dropping them simulates a network partition. It differs from killing a broker, which closes its connections, and from suspending
+one, whose kernel still acknowledges packets. It needs Linux, root and iproute2. The namespaces are anonymous, so they disappear
+with their last thread or process.
 """
 
 import ctypes
+import fcntl
 import os
 import shutil
+import struct
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import TypeVar
+from typing import Self, TypeVar
 
 from peers.apache_kafka import CLUSTER_ID, KafkaNode
 from tinykraft.testing import BrokerProcess
 
 from bench.harness.brokers import REPLICATED
+from bench.harness.requirements import NotRun
 
-NODES = (1, 2, 3)
+NODES, CLIENTS = (1, 2, 3), 100
 CLIENT_PORT, CONTROLLER_PORT = 9092, 9093
 CLONE_NEWNET = 0x40000000
-# States of a port of a Linux bridge.
-DROPPING, FORWARDING = "0", "3"
+# From linux/if_tun.h: the flags IFF_TUN, IFF_NO_PI and IFF_VNET_HDR, and the offloads TUN_F_CSUM and TUN_F_TSO4.
+TUNSETIFF, TUNSETOFFLOAD, TUN_FLAGS, OFFLOADS = 0x400454CA, 0x400454D0, 0x5001, 0x3
+QUEUED_PACKETS_MAX = 10_000
 T = TypeVar("T")
-
-
-class NamespacesUnavailable(Exception):
-    """This machine cannot create network namespaces; the message says why."""
 
 
 def run_in_network(namespace: int, action: Callable[[], T]) -> T:
@@ -57,7 +60,7 @@ def run_in_network(namespace: int, action: Callable[[], T]) -> T:
 
 
 def new_network() -> int:
-    """Create a network namespace with only loopback, and return its file descriptor. Raises NamespacesUnavailable."""
+    """Create a network namespace with only loopback, and return its file descriptor. Raises NotRun."""
     made: list[int] = []
     refused: list[OSError] = []
 
@@ -72,7 +75,7 @@ def new_network() -> int:
     thread.start()
     thread.join()
     if refused:
-        raise NamespacesUnavailable(f"a network namespace needs Linux and root: {refused[0].strerror}")
+        raise NotRun(f"a network namespace needs Linux and root: {refused[0].strerror}")
     run_in_network(made[0], lambda: _ip("link", "set", "lo", "up"))
     return made[0]
 
@@ -87,33 +90,45 @@ def _system_call(name: str, *arguments: int) -> None:
 
 
 def _ip(*arguments: str) -> None:
-    _run("ip", *arguments)
-
-
-def _run(*command: str) -> None:
-    """Run an iproute2 command. Raises NamespacesUnavailable if it is not installed or fails."""
-    if shutil.which(command[0]) is None:
-        raise NamespacesUnavailable(f"{command[0]} (iproute2) is not installed")
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    """Run `ip`. Raises NotRun if it is not installed or fails."""
+    if shutil.which("ip") is None:
+        raise NotRun("ip (iproute2) is not installed")
+    done = subprocess.run(["ip", *arguments], capture_output=True, text=True, check=False)
     if done.returncode:
-        raise NamespacesUnavailable(f"{' '.join(command)}: {done.stderr.strip()}")
+        raise NotRun(f"ip {' '.join(arguments)}: {done.stderr.strip()}")
 
 
-def address(node_id: int) -> str:
-    return f"10.0.0.{node_id}"
+def address(host: int) -> str:
+    return f"10.0.0.{host}"
 
 
-class SwitchedCluster:
-    """Three brokers of the side `name` on a bridge. Start and use them through `run_in_network(cluster.switch, ...)`."""
+def _new_device(host: int) -> int:
+    """Give this thread's namespace a TUN device with the host's address. It lasts while the returned descriptor is open."""
+    try:
+        descriptor = os.open("/dev/net/tun", os.O_RDWR)
+    except OSError as error:
+        raise NotRun(f"separate hosts need /dev/net/tun: {error.strerror}") from error
+    fcntl.ioctl(descriptor, TUNSETIFF, struct.pack("16sH22x", b"cable", TUN_FLAGS))
+    fcntl.ioctl(descriptor, TUNSETOFFLOAD, OFFLOADS)
+    _ip("address", "add", f"{address(host)}/24", "dev", "cable")
+    _ip("link", "set", "cable", "txqueuelen", str(QUEUED_PACKETS_MAX), "up")
+    return descriptor
+
+
+class SeparateHosts:
+    """Three brokers of the side `name`. Enter and use them inside a `new_network`, which becomes the clients' host.
+
+    Every packet between two of the four hosts takes `delay_ms`.
+    """
 
     replication_factor = len(NODES)
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, delay_ms: float = 0.0) -> None:
         self.name = name
         self.started_at = 0.0
-        self.switch = new_network()
-        self.directory = Path(tempfile.mkdtemp(prefix="board-bench-"))
-        self._networks: dict[int, int] = {}
+        self._delay_ms = delay_ms
+        self._cleanup = ExitStack()
+        self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="board-bench-")))
         self._nodes: dict[int, BrokerProcess | KafkaNode] = {}
 
     @property
@@ -124,41 +139,30 @@ class SwitchedCluster:
     def pids(self) -> list[int]:
         return [node.pid for node in self._nodes.values()]
 
-    def __enter__(self) -> "SwitchedCluster":
+    def __enter__(self) -> Self:
+        """Start all brokers at the same time."""
+        with self._cleanup as cleanup:
+            networks = {node_id: new_network() for node_id in NODES}
+            devices = {node_id: run_in_network(networks[node_id], partial(_new_device, node_id)) for node_id in NODES}
+            devices[CLIENTS] = _new_device(CLIENTS)
+            for descriptor in (*networks.values(), *devices.values()):
+                cleanup.callback(os.close, descriptor)
+            command = [sys.executable, "-P", str(Path(__file__).with_name("router.py")), str(self._delay_ms)]
+            command += [f"{host}={descriptor}" for host, descriptor in devices.items()]
+            self._router = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, pass_fds=list(devices.values()))
+            cleanup.enter_context(self._router)
+            for node_id in NODES:
+                self._nodes[node_id] = self._node(node_id)
+                cleanup.callback(self._nodes[node_id].kill)
+            self.started_at = time.monotonic()
+            with ThreadPoolExecutor(len(NODES)) as starts:
+                # Raises what one of them has raised.
+                list(starts.map(lambda peer_id: run_in_network(networks[peer_id], self._nodes[peer_id].start), NODES))
+            self._cleanup = cleanup.pop_all()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        for node in self._nodes.values():
-            node.kill()
-        for network in (self.switch, *self._networks.values()):
-            os.close(network)
-        shutil.rmtree(self.directory, ignore_errors=True)
-
-    def start(self) -> None:
-        """Start all brokers at the same time."""
-        _ip("link", "add", "switch", "type", "bridge")
-        _ip("address", "add", f"{address(100)}/24", "dev", "switch")
-        _ip("link", "set", "switch", "up")
-        for node_id in NODES:
-            self._connect(node_id)
-            self._nodes[node_id] = self._node(node_id)
-        self.started_at = time.monotonic()
-        with ThreadPoolExecutor(len(NODES)) as starts:
-            # Raises what one of them has raised.
-            list(starts.map(lambda peer_id: run_in_network(self._networks[peer_id], self._nodes[peer_id].start), NODES))
-
-    def _connect(self, node_id: int) -> None:
-        """Connect a new network to the switch."""
-        network = self._networks[node_id] = new_network()
-        place = f"/proc/{os.getpid()}/fd/{network}"
-        _ip("link", "add", f"port{node_id}", "type", "veth", "peer", "name", "cable", "netns", place)
-        _ip("link", "set", f"port{node_id}", "master", "switch", "up")
-
-        def configure() -> None:
-            _ip("address", "add", f"{address(node_id)}/24", "dev", "cable")
-            _ip("link", "set", "cable", "up")
-
-        run_in_network(network, configure)
+        self._cleanup.close()
 
     def _node(self, node_id: int) -> BrokerProcess | KafkaNode:
         """Create a broker without starting it; both sides accept the same settings."""
@@ -181,7 +185,7 @@ class SwitchedCluster:
 
     def cut(self, node_id: int) -> None:
         """Drop all packets from and to this broker, without closing its connections."""
-        _run("bridge", "link", "set", "dev", f"port{node_id}", "state", DROPPING)
+        self._router.stdin.write(bytes([node_id]))
 
     def join(self, node_id: int) -> None:
-        _run("bridge", "link", "set", "dev", f"port{node_id}", "state", FORWARDING)
+        self._router.stdin.write(bytes([0]))

@@ -1,35 +1,36 @@
 """Builds, prints and records the result table of a board benchmark, whose figures have upper bounds and no comparison."""
 
 import statistics
-
-from rich.console import Console
-from rich.table import Table
+from collections.abc import Mapping
 
 from bench.report import document
-from bench.report.table import Figures, rounded
+from bench.report.table import MISSED, OURS, Figures, Results, Row, failure_cells, rounded, show
 
 HEADER = ("metric", "measured", "spread", "bound", "verdict")
 
 
-def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...]]:
+def rows(rounds: list[Figures], bounds: Mapping[str, float]) -> list[Row]:
     """Return a row with the median, range and verdict of each figure. Figures with a bound come first."""
     names = dict.fromkeys([*bounds, *(name for figures in rounds for name in figures)])
     table_rows = []
     for name in names:
-        values = [figures[name] for figures in rounds if name in figures]
-        value, bound = statistics.median(values), bounds.get(name)
-        spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
-        verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else "MISSED")
-        table_rows.append((name, rounded(value), spread, *verdict))
+        if values := [figures[name] for figures in rounds if name in figures]:
+            value, bound = statistics.median(values), bounds.get(name)
+            spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
+            verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else MISSED)
+            table_rows.append((name, rounded(value), spread, *verdict))
     return table_rows
 
 
-def report(title: str, table_rows: list[tuple[str, ...]], *, write: bool, settings: str = "") -> None:
+def rows_of_parts(results: Results, bounds: Mapping[str, float]) -> list[Row]:
+    """Return the rows of several parts, and a row with the reason for each that has failed or could not run."""
+    failures = [(name, "-", "-", *cells) for name, outcomes in results.items() if (cells := failure_cells(outcomes))]
+    return rows([figures for outcomes in results.values() for figures in outcomes[OURS].figures], bounds) + failures
+
+
+def report(title: str, table_rows: list[Row], *, write: bool, settings: str = "") -> None:
     """Print the rows. With `write`, also put them into the docs, where `settings` is added to the run's description."""
-    console, table = Console(highlight=False), Table(*HEADER, box=None)
-    for row in table_rows:
-        table.add_row(*row)
-    console.width = max(console.width, 130)
-    console.print(table)
+    show(HEADER, table_rows)
     if write:
-        document.replace_table(title, table_rows, ", ".join(filter(None, (document.circumstances(), settings))))
+        run = ", ".join(filter(None, (document.circumstances(), settings)))
+        document.Manual().replace_table(title, HEADER, table_rows, {"all": run})

@@ -1,52 +1,125 @@
 """Writes benchmark results into the documentation, whose text is otherwise written by hand.
 
-A run replaces the table of its section in docs/benchmarks.md, and records its date and machine in the table "Runs" of
-docs/benchmark-details.md. The page is shorter than the printed table: see `_page_row` and `_without_minor_rows`.
+A run replaces the table of its section in docs/benchmarks.md, and records itself in the table "Runs" of
+docs/benchmark-details.md. The page is shorter than the printed table: see `_page_row` and `_without_minor_rows`. The section
+"Missed goals" and the figures of the READMEs are derived from the tables after each change.
 """
 
 import os
 import platform
 import re
+import shutil
+import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from bench.report import headlines
 from bench.report.table import LONGEST_WAIT
 
-RESULTS_PATH = Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md"
-METHOD_PATH = RESULTS_PATH.with_name("benchmark-details.md")
+ROOT = Path(__file__).resolve().parents[2]
+RESULTS, METHOD = "docs/benchmarks.md", "docs/benchmark-details.md"
+# The files that a run changes.
+FILES = (RESULTS, METHOD, *headlines.READMES)
 PROCESS_MEMORY = re.compile(r"memory of [a-z0-9-]+( worker| jobs)?, MB")
+# A section has a table, or until its first run a paragraph that says so.
+TABLE = r"(?:\|.*\n)+|Not measured yet.*\n(?:.+\n)*"
+MARK = re.compile(r"\*\*(.+)\*\*$")
 Row = Sequence[str]
 
 
 def circumstances() -> str:
-    """Describe the date and the machine of this run."""
+    """Describe the date, the commit and the machine of this run."""
+    git = subprocess.run(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=False)
     machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"
-    return f"{time.strftime('%Y-%m-%d')}, {machine}, Python {platform.python_version()}"
+    commit = f"commit `{git.stdout.strip() or 'unknown'}`"
+    return f"{time.strftime('%Y-%m-%d')}, {commit}, {machine}, Python {platform.python_version()}"
 
 
-def replace_table(title: str, rows: Sequence[Row], run: str) -> None:
-    """Replace all results in the section `title` by these printed rows. `run` says when and how they were measured."""
-    _edit_table(RESULTS_PATH, title, lambda _: _without_minor_rows([_page_row(row) for row in rows]))
-    _edit_table(METHOD_PATH, "Runs", lambda runs: [*(row for row in runs if row[0] != title), (title, "all", run)])
+class Manual:
+    """The documentation below `root`. Methods raise LookupError if a section has no table."""
+
+    def __init__(self, root: Path = ROOT) -> None:
+        self.root = root
+
+    def copy(self, root: Path) -> "Manual":
+        """Copy the files that a run changes to another place."""
+        (root / "docs").mkdir(parents=True, exist_ok=True)
+        for name in FILES:
+            shutil.copy(self.root / name, root / name)
+        return Manual(root)
+
+    def replace_table(self, title: str, header: Row, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
+        """Replace all results in the section `title` by these printed rows. `runs` says when and how which were measured."""
+        columns = [name for name in header if name not in ("spread", "bound", "verdict")]
+        head = [_line([*columns, "goal"]), "|---" + "|---:" * (len(columns) - 1) + "|---|\n"]
+        self._replace(RESULTS, title, TABLE, "".join(head) + "".join(map(_line, _without_minor_rows([*map(_page_row, rows)]))))
+        others = [row for row in self.rows("Runs", METHOD) if row[0] != title]
+        self._replace_rows(METHOD, "Runs", [*others, *((title, *run) for run in runs.items())])
+        self.derive()
+
+    def update_rows(self, title: str, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
+        """Replace or append these printed rows in the section `title`, and keep the others with their runs."""
+        merged = {row[0]: row for row in [*self.rows(title), *map(_page_row, rows)]}
+        self._replace_rows(RESULTS, title, _without_minor_rows([*merged.values()]))
+        all_runs = [*self.rows("Runs", METHOD), *((title, *run) for run in runs.items())]
+        self._replace_rows(METHOD, "Runs", [*{(row[0], row[1]): row for row in all_runs}.values()])
+        self.derive()
+
+    def replace_pictures(self, title: str, pictures: Mapping[str, tuple[str, bytes]]) -> None:
+        """Write pictures, each a description and an SVG by its path below docs/, and show them in the section `title`."""
+        for path, (_, content) in pictures.items():
+            (self.root / "docs" / path).parent.mkdir(exist_ok=True)
+            (self.root / "docs" / path).write_bytes(content)
+        links = "".join(f"![{description}]({path})\n" for path, (description, _) in pictures.items())
+        self._replace(RESULTS, title, rf"(?:!\[.*\n)+|{TABLE}", links)
+
+    def rows(self, title: str, file: str = RESULTS) -> list[Row]:
+        """Return the cells of a section's table, without its header."""
+        return _cells(self._find(file, title, TABLE)[1])
+
+    def derive(self) -> None:
+        """Write the list of missed goals, and the figures of the READMEs."""
+        sections = re.findall(r"(?m)^## (.+)\n((?:(?!## ).*\n)*)", (self.root / RESULTS).read_text("utf-8"))
+        tables = {title: _cells(text) for title, text in sections}
+        items = []
+        for title, rows in tables.items():
+            marked = [(row[0], mark[1]) for row in rows if (mark := MARK.search(row[-1]))]
+            if marked:
+                items.append(f"- [{title}](#{_anchor(title)})\n")
+                items += [f"    - {name}{'' if mark == 'missed' else f' ({mark})'}\n" for name, mark in marked]
+        self._replace(RESULTS, "Missed goals", r"(?: *- .*\n)+", "".join(items) or "- None.\n")
+        for name in headlines.READMES:
+            path = self.root / name
+            path.write_text(headlines.updated(path.read_text("utf-8"), tables), "utf-8")
+
+    def _replace_rows(self, file: str, title: str, rows: Sequence[Row]) -> None:
+        head = self._find(file, title, r"\|.*\n\|.*\n")[1]
+        self._replace(file, title, TABLE, head + "".join(map(_line, rows)))
+
+    def _replace(self, file: str, title: str, pattern: str, new: str) -> None:
+        found = self._find(file, title, pattern)
+        (self.root / file).write_text(found.string[: found.start(1)] + new + found.string[found.end(1) :], "utf-8")
+
+    def _find(self, file: str, title: str, pattern: str) -> re.Match[str]:
+        """Find the first lines under a heading that match `pattern`, as group 1."""
+        found = re.search(rf"(?m)^## {re.escape(title)}\n(?:(?!## ).*\n)*?({pattern})", (self.root / file).read_text("utf-8"))
+        if found is None:
+            raise LookupError(f"{file} has no place for results under the heading {title!r}")
+        return found
 
 
-def update_rows(title: str, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
-    """Replace or append these printed rows in the section `title`. `runs` describes the run of each measurement, by name."""
-    new_rows = [_page_row(row) for row in rows]
-    _edit_table(RESULTS_PATH, title, lambda old: _without_minor_rows([*{row[0]: row for row in [*old, *new_rows]}.values()]))
-    new_runs = [(title, f"`{name}`", run) for name, run in runs.items()]
-    _edit_table(METHOD_PATH, "Runs", lambda old: [*{(row[0], row[1]): row for row in [*old, *new_runs]}.values()])
+def _cells(text: str) -> list[Row]:
+    lines = [line for line in text.splitlines() if line.startswith("|")]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:]]
 
 
-def _edit_table(path: Path, title: str, edit: Callable[[list[Row]], Sequence[Row]]) -> None:
-    """Pass the rows of the first table under a heading through `edit`. Raises LookupError if the section has no table."""
-    text = path.read_text("utf-8")
-    table = re.search(rf"(?m)^## {re.escape(title)}\n(?:(?!## ).*\n)*?\|[-:|]+\n((?:\|.*\n)*)", text)
-    if table is None:
-        raise LookupError(f"{path} has no table under the heading {title!r}")
-    rows = edit([[cell.strip() for cell in line.split("|")[1:-1]] for line in table[1].splitlines()])
-    path.write_text(text[: table.start(1)] + "".join(f"| {' | '.join(row)} |\n" for row in rows) + text[table.end(1) :], "utf-8")
+def _anchor(title: str) -> str:
+    return title.lower().replace("'", "").replace(" ", "-")
+
+
+def _line(row: Row) -> str:
+    return f"| {' | '.join(row)} |\n"
 
 
 def _page_row(printed: Row) -> Row:

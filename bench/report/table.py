@@ -5,19 +5,36 @@ figures must meet.
 """
 
 import statistics
-from collections.abc import Sequence
+import traceback
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain
+from itertools import chain, product
+
+from board_cli.terminal import Terminal, plain_table
+from rich.text import Text
+
+from bench.harness.requirements import NotRun
 
 OURS, THEIRS = "ours", "Apache Kafka"
+# Baselines, which take part in the rounds of some measurements: a server that only answers, and the commit of version 0.2.0.
+FLOOR, EARLIER = "the floor", "7c3e7dc"
+# What a table compares: one or three brokers, three on separate hosts, or Celery's transports.
+Setup = int | str
+HOSTS, TASKS = "hosts", "tasks"
 HEADER = ("metric", OURS, THEIRS, "ratio", "bound", "verdict")
-MISSED, FAILED = "MISSED", "FAILED"
-REASON_LENGTH = 160
+BASELINE_HEADER = ("metric", "baseline", "its value", "ratio", "bound", "verdict")
+MISSED, FAILED, NOT_RUN = "MISSED", "FAILED", "not run"
+REASON_LENGTH = PRINTED_WIDTH = 160
 Figures = dict[str, float]
+Row = tuple[str, ...]
 Bounds = dict[str, tuple[str, float, bool]]
-# Bounds on the ratio to Apache Kafka, by number of brokers and figure: "must" or "aim", the limit, and whether more is better.
+LOAD_MAXIMUM, LOAD_LATENCY = "offered load of 100 %, MB/s", "acknowledged p{} at {} % load, ms"
+LOAD_PERCENTS, LOAD_PERCENTILES = (10, 50, 90), (50, 99)
+TASK_RATE, TASK_LATENCY = "tasks/s at prefetch 64", "latency p50 at 45 tasks/s, ms"
+TASK_REDELIVERY = "worker killed, s until its task begins elsewhere"
+# Bounds on the ratio to Apache Kafka, by setup and figure: "must" or "aim", the limit, and whether more is better.
 # Missing an aim does not fail the run.
-BOUNDS: dict[int, Bounds] = {
+BOUNDS: dict[Setup, Bounds] = {
     1: {
         "start to first acknowledged record, s": ("must", 0.1, False),
         "installed wheel, start to first acknowledged record, s": ("must", 0.1, False),
@@ -26,8 +43,10 @@ BOUNDS: dict[int, Bounds] = {
         "consume 1 kB, MB/s": ("must", 1.0, True),
         "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
         "join to 100 members, s until all partitions have their new owners": ("must", 1.0, False),
-        "produce 100 B, MB/s": ("aim", 1.0, True),
-        "acknowledged p50, ms": ("aim", 1.2, False),
+        "produce 100 B, MB/s": ("must", 1.3, True),
+        "acknowledged p50, ms": ("must", 1.0, False),
+        "acknowledged p99 to 4 processes, ms": ("must", 1.0, False),
+        "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
         "acknowledged p99, ms": ("aim", 1.0, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
         "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
@@ -44,10 +63,10 @@ BOUNDS: dict[int, Bounds] = {
         "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
         "join to 100 members, s until all partitions have their new owners": ("must", 1.0, False),
         "produce 100 B, MB/s": ("must", 1.2, True),
-        "acknowledged p50, ms": ("must", 0.9, False),
+        "acknowledged p50, ms": ("must", 0.8, False),
         "acknowledged p99, ms": ("must", 0.7, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
-        "produced to consumed p50, ms": ("must", 0.9, False),
+        "produced to consumed p50, ms": ("must", 0.8, False),
         "produced to consumed p99, ms": ("must", 0.7, False),
         "produce 1 kB from 8 processes, MB/s": ("must", 1.5, True),
         "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
@@ -70,6 +89,13 @@ BOUNDS: dict[int, Bounds] = {
         "SASL_SSL, produce 1 kB, MB/s": ("must", 1.5, True),
         "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
     },
+    HOSTS: {},
+    TASKS: {TASK_RATE: ("must", 1.0, True), TASK_LATENCY: ("must", 1.5, False)},
+}
+# The figures that are compared with each baseline, and the upper bound of the ratio if it has one.
+BASELINES: dict[str, dict[str, float | None]] = {
+    FLOOR: dict.fromkeys(("acknowledged p50, ms", "produce 1 kB, MB/s", "produce 100 B, MB/s")),
+    EARLIER: dict.fromkeys(("acknowledged p50, ms", "produced to consumed p50, ms"), 1.0),
 }
 # Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
 SHAPES = {"1 controller and 3 brokers": (1, 3), "3 controllers and 4 brokers": (3, 4), "5 combined nodes": (0, 5)}
@@ -102,11 +128,15 @@ ABSOLUTE = {
         "plan for 10,000 partitions, s": 2.0,
         **{f"leader killed, {shape}, s without acknowledgement": 1.0 for shape in SHAPES},
     },
+    HOSTS: {},
+    TASKS: {TASK_REDELIVERY: 1.0},
 }
+# Figures that a setting or a timer decides, so that their ratio says nothing about speed.
+WITHOUT_RATIO = (LOAD_MAXIMUM, "throttle of 10 MB/s, MB/s", "leader killed, sessions of 1 s, s without acknowledgement")
 # All figures of `LatencyProbe` have this prefix and share one bound.
 LONGEST_WAIT, LONGEST_WAIT_MS = "longest wait beside", 100.0
 # For these the worst value counts, not the median.
-WORST = frozenset(name for name in ABSOLUTE[3] if "killed" in name)
+WORST = frozenset(name for name in ABSOLUTE[3] | ABSOLUTE[TASKS] if "killed" in name)
 
 
 @dataclass
@@ -119,43 +149,86 @@ class Outcome:
     def values(self, name: str) -> list[float]:
         return [run[name] for run in self.figures if name in run]
 
+    def attempt(self, measure: Callable[[], list[Figures]]) -> bool:
+        """Add the figures of `measure`, or the reason of its failure. Return whether it has succeeded."""
+        try:
+            self.figures.extend(measure())
+        except Exception as error:  # noqa: BLE001 - whatever it is, the other measurements continue
+            if not isinstance(error, NotRun):
+                Terminal(stderr=True).say(traceback.format_exc())
+            self.failures.append(reason(error))
+            return False
+        return True
 
-# By the measurement's name, then by side.
-Results = dict[str, dict[str, Outcome]]
+
+# The outcomes of one measurement by side, and those of many by their names.
+Outcomes = dict[str, Outcome]
+Results = dict[str, Outcomes]
 
 
 def reason(error: BaseException) -> str:
     """Return the first line of an error, shortened to fit a table cell."""
     first = str(error).partition("\n")[0].replace("|", "/")
-    return f"{type(error).__name__}: {first}"[:REASON_LENGTH]
+    return f"{NOT_RUN if isinstance(error, NotRun) else type(error).__name__}: {first}"[:REASON_LENGTH]
 
 
-def rows(results: Results, brokers: int) -> list[tuple[str, ...]]:
+def failure_cells(outcomes: Outcomes) -> tuple[str, str] | None:
+    """Return the reasons and the verdict of a measurement that has failed or could not run, and None for any other."""
+    reasons = [(side, why) for side, outcome in outcomes.items() for why in dict.fromkeys(outcome.failures)]
+    if reasons and all(why.startswith(NOT_RUN) for _, why in reasons):
+        return reasons[0][1].removeprefix(f"{NOT_RUN}: "), NOT_RUN
+    return ("; ".join(f"{side}: {why}" if len(outcomes) > 1 else why for side, why in reasons), FAILED) if reasons else None
+
+
+def rows(results: Results, setup: Setup, rival: str = THEIRS) -> list[Row]:
     """Return the table's rows, with the columns of HEADER. A measurement that failed gets an extra row with the reason."""
-    table_rows: list[tuple[str, ...]] = []
+    table_rows: list[Row] = []
     for measurement, sides in results.items():
-        ours, theirs = sides[OURS], sides.get(THEIRS, Outcome())
+        ours, theirs = sides[OURS], sides.get(rival, Outcome())
         for name in dict.fromkeys(chain.from_iterable([*ours.figures, *theirs.figures])):
-            table_rows.append(_row(name, ours, theirs, brokers))
-        if ours.failures or theirs.failures:
-            reasons = [f"{side}: {why}" for side, outcome in sides.items() for why in dict.fromkeys(outcome.failures)]
-            table_rows.append((measurement, _failed(ours), _failed(theirs), "-", "; ".join(reasons), FAILED))
+            table_rows.append(_row(name, ours, theirs, setup))
+        if failure := failure_cells(sides):
+            table_rows.append((measurement, _failed(ours), _failed(theirs), "-", *failure))
     return table_rows
 
 
-def _row(name: str, ours: Outcome, theirs: Outcome, brokers: int) -> tuple[str, ...]:
+def baseline_rows(by_setup: Mapping[Setup, Results]) -> list[Row]:
+    """Return the ratios of our figures to those of the baselines in the same rounds, with the columns of BASELINE_HEADER."""
+    table_rows: list[Row] = []
+    for setup, results in by_setup.items():
+        for sides, baseline in product(results.values(), BASELINES):
+            for name, limit in BASELINES[baseline].items():
+                ours, theirs = sides[OURS].values(name), sides.get(baseline, Outcome()).values(name)
+                if ours and theirs:
+                    found = ratios(ours, theirs)
+                    holds = limit is None or statistics.median(found) <= limit
+                    goal = ("", "") if limit is None else (f"must <= {limit:g} x", "holds" if holds else MISSED)
+                    brokers = "one broker" if setup == 1 else "three brokers"
+                    table_rows.append((f"{brokers}, {name}", baseline, spread(theirs), spread(found), *goal))
+    return table_rows
+
+
+def show(header: Row, table_rows: Sequence[Row]) -> None:
+    printed, terminal = plain_table(*header), Terminal()
+    for row in table_rows:
+        printed.add_row(*map(Text, row))
+    terminal.width = max(terminal.width, PRINTED_WIDTH)
+    terminal.show(printed)
+
+
+def _row(name: str, ours: Outcome, theirs: Outcome, setup: Setup) -> Row:
     our_values, their_values = ours.values(name), theirs.values(name)
     if not our_values:
         return name, "failed", spread(their_values), "-", "", ""
     shown = max(our_values) if name in WORST else statistics.median(our_values)
     left = spread(our_values, worst=name in WORST)
     if not their_values:
-        return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, brokers)
+        return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, setup)
     found = ratios(our_values, their_values)
     right = spread(their_values, worst=name in WORST)
     # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
-    ratio = "-" if name in ABSOLUTE[brokers] else spread(found)
-    return name, left, right, ratio, *verdict(name, shown, statistics.median(found), brokers)
+    ratio = "-" if name in ABSOLUTE[setup] or name in WITHOUT_RATIO else spread(found)
+    return name, left, right, ratio, *verdict(name, shown, statistics.median(found), setup)
 
 
 def _failed(outcome: Outcome) -> str:
@@ -185,14 +258,14 @@ def spread(values: Sequence[float], *, worst: bool = False) -> str:
     return f"{rounded(middle)} ({rounded(low)} to {rounded(high)})" + (f", worst {rounded(max(values))}" if worst else "")
 
 
-def verdict(name: str, value: float, ratio: float | None, brokers: int) -> tuple[str, str]:
+def verdict(name: str, value: float, ratio: float | None, setup: Setup) -> tuple[str, str]:
     """Return the text of a figure's bound and whether it is met, or two empty strings if it has no bound."""
-    bound = LONGEST_WAIT_MS if name.startswith(LONGEST_WAIT) else ABSOLUTE[brokers].get(name)
+    bound = LONGEST_WAIT_MS if name.startswith(LONGEST_WAIT) else ABSOLUTE[setup].get(name)
     if bound is not None:
         return f"must be <= {bound:g}", "holds" if value <= bound else MISSED
-    if name not in BOUNDS[brokers] or ratio is None:
+    if name not in BOUNDS[setup] or ratio is None:
         return "", ""
-    word, limit, more_is_better = BOUNDS[brokers][name]
+    word, limit, more_is_better = BOUNDS[setup][name]
     holds = ratio >= limit if more_is_better else ratio <= limit
     relation = ">=" if more_is_better else "<="
     return f"{word} {relation} {limit:g} x", "holds" if holds else (MISSED if word == "must" else "not reached")

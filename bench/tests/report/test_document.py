@@ -1,87 +1,120 @@
-"""Tests how benchmark results are written into the two documentation pages, on temporary copies of those pages.
+"""Tests how benchmark results are written into the documentation, on small pages and on copies of the real ones.
 
-`RESULTS_PATH` is the page with a table of results in each section. `METHOD_PATH` is the page whose "Runs" table says when and how
-each of those rows was measured. An input row is (metric, median, range, bound, verdict), or in a comparison with Apache Kafka
-(metric, ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
+`RESULTS` is the page with a table of results in each section. `METHOD` is the page whose "Runs" table says when and how each of
+those rows was measured. An input row is (metric, median, range, bound, verdict), or in a comparison with Apache Kafka (metric,
+ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
 """
 
 from pathlib import Path
 
 import pytest
 
-from bench.report import document
+from bench.report import table
+from bench.report.board_table import HEADER
+from bench.report.document import FILES, METHOD, RESULTS, ROOT, Manual
 
 RUNS = "## Runs\n\n| table | rows | run |\n|---|---|---|\n"
-# The text of the test's results page before and after the rows of the section "One".
-BEFORE = "# Title\n\n## Text only\n\n## One\n\nHow.\n\n| metric | measured | goal |\n|---|---:|---|\n"
-AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n"
-# Read at import, before `small_pages` replaces the paths.
-REAL_PAGES = {name: getattr(document, name).read_text("utf-8") for name in ("RESULTS_PATH", "METHOD_PATH")}
+# The text of the test's results page before and after the table of the section "One".
+BEFORE = "# Title\n\n## Text only\n\n## One\n\nHow.\n\n"
+AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n\n## New\n\nHow.\n\n"
+NEW, MISSED_GOALS = "Not measured yet, except\nby hand.\n", "\n## Missed goals\n\n"
+FRIDAY = {"all": "Friday"}
 
 
-@pytest.fixture(autouse=True)
-def small_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Point the module at two small temporary pages."""
-    results, runs = f"{BEFORE}| a | 1 | ≤5 |\n| b | 2 |  |\n{AFTER}", f"{RUNS}| Two | all | May |\n| One | `b` | June |\n"
-    for name, text in (("RESULTS_PATH", results), ("METHOD_PATH", runs)):
-        (tmp_path / name).write_text(text, "utf-8")
-        monkeypatch.setattr(document, name, tmp_path / name)
+@pytest.fixture
+def manual(real_manual: Manual) -> Manual:
+    """Return a manual with two small pages."""
+    first = "| metric | measured | goal |\n|---|---:|---|\n| a | 1 | ≤5 |\n| b | 2 |  |\n"
+    (real_manual.root / RESULTS).write_text(f"{BEFORE}{first}{AFTER}{NEW}{MISSED_GOALS}- None.\n", "utf-8")
+    (real_manual.root / METHOD).write_text(f"{RUNS}| Two | all | May |\n| One | `b` | June |\n", "utf-8")
+    return real_manual
 
 
-def written_rows() -> list[str]:
-    """Return the rows of the section "One". If anything else on the page has changed, the result includes that too."""
-    return document.RESULTS_PATH.read_text("utf-8").removeprefix(BEFORE).removesuffix(AFTER).splitlines()
+def text(root: Path, name: str = RESULTS) -> str:
+    return (root / name).read_text("utf-8")
 
 
-def written_runs() -> list[str]:
-    return document.METHOD_PATH.read_text("utf-8").removeprefix(RUNS).splitlines()
+def written_rows(manual: Manual) -> list[str]:
+    """Return the rows of the section "One". If any other section has changed, the result includes that too."""
+    return text(manual.root).partition(MISSED_GOALS)[0].removeprefix(BEFORE).removesuffix(AFTER + NEW).splitlines()[2:]
 
 
-def test_update_replaces_or_appends_only_the_measured_rows_and_their_runs() -> None:
-    for runs in ({"a": "Monday", "c": "Monday"}, {"a": "Friday, once"}):
-        document.update_rows("One", [("a", "7", "6 to 8", "must be <= 5", "MISSED"), ("c", "8", "-", "", "")], runs)
-    assert written_rows() == ["| a | 7 (6 to 8) | ≤5 **missed** |", "| b | 2 |  |", "| c | 8 |  |"]
-    assert written_runs()[1:] == ["| One | `b` | June |", "| One | `a` | Friday, once |", "| One | `c` | Monday |"]
+def written_runs(manual: Manual) -> list[str]:
+    return text(manual.root, METHOD).removeprefix(RUNS).splitlines()
 
 
-def test_full_run_replaces_all_rows_and_earlier_runs_of_its_section() -> None:
-    document.replace_table("One", [("c", "8", "-", "", "")], "Friday")
-    assert written_rows() == ["| c | 8 |  |"]
-    assert written_runs() == ["| Two | all | May |", "| One | all | Friday |"]
+def test_update_replaces_or_appends_only_the_measured_rows_and_their_runs(manual: Manual) -> None:
+    for runs in ({"`a`": "Monday", "`c`": "Monday"}, {"`a`": "Friday, once"}):
+        manual.update_rows("One", [("a", "7", "6 to 8", "must be <= 5", "MISSED"), ("c", "8", "-", "", "")], runs)
+    assert written_rows(manual) == ["| a | 7 (6 to 8) | ≤5 **missed** |", "| b | 2 |  |", "| c | 8 |  |"]
+    assert written_runs(manual)[1:] == ["| One | `b` | June |", "| One | `a` | Friday, once |", "| One | `c` | Monday |"]
 
 
-def test_comparison_keeps_the_spread_of_the_ratio_or_else_of_our_value() -> None:
+def test_full_run_replaces_all_rows_and_earlier_runs_of_its_section(manual: Manual) -> None:
+    manual.replace_table("One", HEADER, [("c", "8", "-", "", "")], FRIDAY)
+    assert written_rows(manual) == ["| c | 8 |  |"]
+    assert written_runs(manual) == ["| Two | all | May |", "| One | all | Friday |"]
+
+
+def test_comparison_keeps_the_spread_of_the_ratio_or_else_of_our_value(manual: Manual) -> None:
     relative = ("a", "4 (3 to 5)", "2 (1 to 3)", "2 (1 to 4)", "aim >= 3 x", "not reached")
     absolute = ("b", "4 (3 to 5), worst 6", "2 (1 to 3), worst 4", "-", "must be <= 9", "holds")
-    document.replace_table("One", [relative, absolute], "Friday")
-    assert written_rows() == [
+    manual.replace_table("One", HEADER, [relative, absolute], FRIDAY)
+    assert written_rows(manual) == [
         "| a | 4 | 2 | 2 (1 to 4) | aim ≥3× **not reached** |",
         "| b | 4 (3 to 5), worst 6 | 2, worst 4 | - | ≤9 |",
     ]
 
 
-def test_only_the_worst_of_the_longest_waits_is_written() -> None:
+def test_only_the_worst_of_the_longest_waits_is_written(manual: Manual) -> None:
     waits = (("Fetch", "90"), ("Produce", "1,200 (900 to 1,300)"), ("Metadata", "30"))
     rows = [(f"longest wait beside {name}", value, "-", "-", "must be <= 2000", "holds") for name, value in waits]
-    document.replace_table("One", rows, "Friday")
-    assert written_rows() == ["| longest wait beside Produce | 1,200 (900 to 1,300) | - | - | ≤2000 |"]
+    manual.replace_table("One", HEADER, rows, FRIDAY)
+    assert written_rows(manual) == ["| longest wait beside Produce | 1,200 (900 to 1,300) | - | - | ≤2000 |"]
 
 
-def test_memory_of_single_processes_is_not_written() -> None:
+def test_memory_of_single_processes_is_not_written(manual: Manual) -> None:
     names = ("broker-1", "read-view worker", "the largest web process")
-    document.replace_table("One", [(f"memory of {name}, MB", "1", "-", "", "") for name in names], "Friday")
-    assert written_rows() == ["| memory of the largest web process, MB | 1 |  |"]
+    manual.replace_table("One", HEADER, [(f"memory of {name}, MB", "1", "-", "", "") for name in names], FRIDAY)
+    assert written_rows(manual) == ["| memory of the largest web process, MB | 1 |  |"]
 
 
-def test_section_without_a_table_raises_instead_of_changing_the_next_section() -> None:
+def test_section_without_a_table_raises_instead_of_changing_the_next_section(manual: Manual) -> None:
     with pytest.raises(LookupError, match="Text only"):
-        document.replace_table("Text only", [], "Friday")
+        manual.replace_table("Text only", HEADER, [], FRIDAY)
 
 
-@pytest.mark.parametrize("title", ["One broker", "Three brokers", "Pages", "Console", "Upkeep", "A large board"])
-def test_real_pages_have_each_generated_table_in_the_written_format(title: str) -> None:
-    for name, text in REAL_PAGES.items():
-        getattr(document, name).write_text(text, "utf-8")
-    document.update_rows(title, [], {})
-    assert {name: getattr(document, name).read_text("utf-8") for name in REAL_PAGES} == REAL_PAGES
-    assert f"| {title} | all |" in REAL_PAGES["METHOD_PATH"]
+def test_first_run_replaces_the_note_of_its_section_by_a_table(manual: Manual) -> None:
+    manual.replace_table("New", table.HEADER, [("a", "4", "2", "2", "", "")], FRIDAY)
+    header = "| metric | ours | Apache Kafka | ratio | goal |\n|---|---:|---:|---:|---|\n"
+    assert f"{AFTER}{header}| a | 4 | 2 | 2 |  |\n{MISSED_GOALS}" in text(manual.root)
+
+
+def test_pictures_replace_the_note_and_then_earlier_pictures(manual: Manual) -> None:
+    for name in ("first", "second"):
+        manual.replace_pictures("New", {f"pictures/{name}.svg": (name, b"<svg/>")})
+    assert f"{AFTER}![second](pictures/second.svg)\n{MISSED_GOALS}" in text(manual.root)
+    assert text(manual.root, "docs/pictures/second.svg") == "<svg/>"
+
+
+def test_missed_goals_list_the_marked_rows_of_all_tables(manual: Manual) -> None:
+    manual.replace_table("New", HEADER, [("compose", "-", "-", "no engine", "not run")], FRIDAY)
+    manual.replace_table("One", HEADER, [("a", "7", "-", "must be <= 5", "MISSED"), ("b", "1", "-", "", "")], FRIDAY)
+    assert text(manual.root).endswith(f"{MISSED_GOALS}- [One](#one)\n    - a\n- [New](#new)\n    - compose (not run)\n")
+    for title in ("One", "New"):
+        manual.replace_table(title, HEADER, [("a", "4", "-", "must be <= 5", "holds")], FRIDAY)
+    assert text(manual.root).endswith(f"{MISSED_GOALS}- None.\n")
+
+
+def test_new_results_change_the_figures_of_both_readmes(real_manual: Manual) -> None:
+    killed = ("leader killed, s without acknowledgement", "0.10 (0.05 to 0.20), worst 0.34", "9.97, worst 21.6", "-", "", "")
+    real_manual.replace_table("Three brokers", table.HEADER, [killed], FRIDAY)
+    real_manual.replace_table("Pages", HEADER, [("memory of the whole board after use, MB", "139", "-", "", "")], FRIDAY)
+    english, korean = text(real_manual.root, "README.md"), text(real_manual.root, "README.ko.md")
+    assert "| 0.34 s | 22 s |" in english and "150 MB" in english
+    assert "| 0.34초 | 22초 |" in korean and "150MB" in korean
+
+
+def test_missed_goals_and_headline_figures_of_the_real_pages_are_those_of_the_tables(real_manual: Manual) -> None:
+    real_manual.derive()
+    assert {name: text(real_manual.root, name) for name in FILES} == {name: text(ROOT, name) for name in FILES}

@@ -8,14 +8,19 @@ figure's name; "must" is a hard limit and "aim" a goal.
 
 import pytest
 
+from bench.harness.requirements import NotRun
 from bench.report.table import (
+    EARLIER,
     FAILED,
+    FLOOR,
     HEADER,
     MISSED,
+    NOT_RUN,
     OURS,
     REASON_LENGTH,
     THEIRS,
     Outcome,
+    baseline_rows,
     ratios,
     reason,
     rounded,
@@ -118,7 +123,7 @@ def test_run_without_kafka_has_no_ratios_and_checks_only_absolute_bounds() -> No
 
 
 def test_missed_aim_is_reported_as_not_reached() -> None:
-    assert verdict("produce 100 B, MB/s", 50, 0.5, 1) == ("aim >= 1 x", "not reached")
+    assert verdict("acknowledged p99, ms", 50, 1.5, 1) == ("aim <= 1 x", "not reached")
 
 
 def test_failure_reason_is_one_short_line_without_table_separators() -> None:
@@ -128,3 +133,23 @@ def test_failure_reason_is_one_short_line_without_table_separators() -> None:
 
 def test_longest_wait_over_100_ms_misses_the_shared_bound() -> None:
     assert verdict("longest wait beside Fetch, ms", 101, None, 3) == ("must be <= 100", MISSED)
+
+
+def test_measurement_that_cannot_run_is_not_reported_as_a_failure() -> None:
+    def measure() -> list[dict[str, float]]:
+        raise NotRun("needs root")
+
+    ours = Outcome()
+    assert not ours.attempt(measure)
+    assert rows({"cut-off": {OURS: ours}}, 3)[0][-2:] == ("needs root", NOT_RUN)
+
+
+def test_baselines_get_rows_of_their_own_with_our_ratio_to_them() -> None:
+    name = "acknowledged p50, ms"
+    sides = {OURS: outcome(name, 6), THEIRS: outcome(name, 12)}
+    by_setup = {1: {"single": sides | {FLOOR: outcome(name, 2)}}, 3: {"single": sides | {EARLIER: outcome(name, 5)}}}
+    assert baseline_rows(by_setup) == [
+        (f"one broker, {name}", FLOOR, "2", "3", "", ""),
+        (f"three brokers, {name}", EARLIER, "5", "1.20", "must <= 1 x", MISSED),
+    ]
+    assert [row[:4] for row in rows(by_setup[1], 1)] == [(name, "6", "12", "0.50")]

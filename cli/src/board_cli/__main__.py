@@ -136,7 +136,7 @@ def build_parser() -> argparse.ArgumentParser:
     for name, help_text in (
         ("test", f"Run the tests; {PROGRAM} test --help shows the suites."),
         ("simulate", f"Run simulated clusters under faults, seed after seed; {PROGRAM} simulate --help shows the options."),
-        ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `console`; --help shows the options."),
+        ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `all`; --help shows the options."),
         ("check", "Lint, types, layers."),
         ("pictures", "Take a picture of every page of the running board."),
         ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),

@@ -1,0 +1,133 @@
+"""`./board bench`: compares one or three of our brokers with Apache Kafka, and prints a table of ratios.
+
+The sides are measured in alternating rounds. A measurement that fails is reported in the table with its reason, and the others
+continue.
+"""
+
+import argparse
+import contextlib
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from board_cli.terminal import Terminal
+from peers.java import PeerMissing, libs
+
+from bench.broker.catalog import MEASUREMENTS, Measurement
+from bench.broker.sides import Side, sides_of
+from bench.harness.requirements import NotRun
+from bench.report import document, table
+from bench.report.table import HOSTS, OURS, THEIRS, Outcome, Outcomes
+
+TITLES = {1: "One broker", 3: "Three brokers", HOSTS: "Separate hosts"}
+
+
+def arguments(argv: list[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="./board bench",
+        description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of docs/benchmarks.md; "
+        "see also `./board bench PART`, with pages, size, console, tasks, since, image.",
+    )
+    parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
+    parser.add_argument("--hosts", action="store_true", help="three brokers on separate hosts with 1 ms of delay; needs root")
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        choices=MEASUREMENTS,
+        default=[],
+        metavar="NAME",
+        help=f"measure these alone, and write nothing without --update: {', '.join(MEASUREMENTS)}",
+    )
+    parser.add_argument(
+        "--kills", type=int, default=8, help="leaders killed of ours, with three; a quarter of Apache Kafka's (default 8)"
+    )
+    parser.add_argument("--rounds", type=int, default=5, help="alternating rounds (default 5)")
+    parser.add_argument("--megabytes", type=int, default=400, help="produced and consumed per round and side (default 400)")
+    parser.add_argument("--seconds", type=float, default=6.0, help="of single records per round and side (default 6)")
+    parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
+    parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
+    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in the docs")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    options = parser.parse_args(argv)
+    options.setup, options.brokers = (HOSTS, 3) if options.hosts else (options.brokers, options.brokers)
+    if unavailable := [name for name in options.only if options.setup not in MEASUREMENTS[name].setups]:
+        why = "is not measured with --hosts" if options.hosts else f"needs --brokers {3 if options.brokers == 1 else 1}"
+        parser.error(f"argument --only: {', '.join(unavailable)} {why}")
+    if options.update and not options.only:
+        parser.error("argument --update: needs --only; a run without it writes the whole table")
+    return options
+
+
+def published(setup: table.Setup) -> list[str]:
+    """Return the names of the measurements whose rows make up a table of the docs."""
+    return [name for name, listed in MEASUREMENTS.items() if setup in listed.setups and setup != listed.unpublished]
+
+
+def measure(options: argparse.Namespace, names: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
+    """Run these measurements in the catalog's order, and yield the outcomes of each. Raises NotRun without Java."""
+    if not options.ours_only:
+        try:
+            libs()
+        except PeerMissing as missing:
+            raise NotRun(f"{missing}; ./board bench --ours-only measures our side alone") from missing
+    sides = sides_of(options)
+    try:
+        for name, measurement in MEASUREMENTS.items():
+            if name in names:
+                taking_part = [side for side in sides if side.name in (OURS, THEIRS, *measurement.baselines)]
+                # Brokers that this measurement does not use would take CPU time from it.
+                for side in sides:
+                    if measurement.has_own_brokers or side not in taking_part:
+                        side.end()
+                yield name, _rounds(name, measurement, taking_part)
+    finally:
+        for side in sides:
+            side.end()
+
+
+def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
+    outcomes = {side.name: Outcome() for side in sides}
+    times = {side: measurement.times(side.options, side.name) for side in sides}
+    rounds = max(times.values())
+
+    def attempt(side: Side, number: int, outcome: Outcome) -> None:
+        label = f"{name}, {side.name}, " + (f"{number + 1} of {times[side]}" if number < rounds else "warm-up")
+        if outcome.attempt(lambda: [side.inside_network(lambda: measurement.run(side, number))]):
+            Terminal().say(f"{label}: " + "; ".join(f"{figure} {value:.2f}" for figure, value in outcome.figures[-1].items()))
+        else:
+            Terminal().say(f"{label}: {outcome.failures[-1]}")
+            # The brokers may be in any state, so the next round gets new ones.
+            with contextlib.suppress(Exception):
+                side.end()
+
+    for side in sides:
+        if side.name == THEIRS and measurement.has_warm_up_round:
+            attempt(side, rounds, Outcome(failures=outcomes[THEIRS].failures))
+    for number in range(rounds):
+        due = [side for side in sides if number < times[side]]
+        if measurement.only_waits:
+            with ThreadPoolExecutor(len(due)) as pool:
+                list(pool.map(attempt, due, [number] * len(due), [outcomes[side.name] for side in due]))
+        else:
+            for side in due:
+                attempt(side, number, outcomes[side.name])
+    return outcomes
+
+
+def settings(options: argparse.Namespace) -> str:
+    return f"{options.rounds} rounds of {options.megabytes} MB"
+
+
+def main(argv: list[str]) -> int:
+    options = arguments(argv)
+    results = dict(measure(options, options.only or published(options.setup)))
+    rows, title = table.rows(results, options.setup), TITLES[options.setup]
+    run = f"{document.circumstances()}, {settings(options)}"
+    Terminal().say(f"\n{title}\n{run}; medians, with the quartiles in brackets.\n")
+    table.show(table.HEADER, rows)
+    if baselines := table.baseline_rows({options.setup: results}):
+        table.show(table.BASELINE_HEADER, baselines)
+    if not (options.no_write or options.ours_only or options.only):
+        document.Manual().replace_table(title, table.HEADER, rows, {"all": run})
+    elif options.update and not options.no_write:
+        document.Manual().update_rows(title, rows, {f"`{name}`": run for name in options.only})
+    return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in rows) else 0

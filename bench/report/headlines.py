@@ -1,0 +1,42 @@
+"""Copies the headline figures from the tables of docs/benchmarks.md into the READMEs, rounded further."""
+
+import re
+from collections.abc import Mapping, Sequence
+
+READMES = ("README.md", "README.ko.md")
+# For each row of a README's table, its rows under "Three brokers". The largest of their values, or worst cases, is shown.
+ROWS = (
+    ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement"),
+    ("leader stopped (SIGSTOP), s without acknowledgement",),
+    ("memory idle, MB",),
+    ("produce 1 kB, MB/s",),
+    ("consume 1 kB, MB/s",),
+    ("transactions of 100 records, per s",),
+)
+MEMORY, MEMORY_STEP_MB = "memory of the whole board after use, MB", 50
+# The rows of the table, and the text up to the board's memory.
+SECTION = re.compile(r"(?m)^(## (?:Performance|성능)\n(?:.*\n)*?\|[-:|]+\n)((?:\|.*\n)+)(\D*)(\d+)")
+NUMBER = re.compile(r"\d[\d,]*(?:\.\d+)?")
+Tables = Mapping[str, Sequence[Sequence[str]]]
+
+
+def updated(readme: str, tables: Tables) -> str:
+    """Return a README with the figures of these tables, by title. A figure that they lack stays as it is."""
+    section = SECTION.search(readme)
+    if section is None:
+        raise LookupError("the README has no table of headline figures")
+    lines = []
+    for line, names in zip(section[2].splitlines(), ROWS, strict=True):
+        _, label, *cells, _ = line.split("|")
+        for column, cell in enumerate(cells):
+            if (value := _value(tables.get("Three brokers", ()), names, column + 1)) is not None:
+                cells[column] = NUMBER.sub(f"{value:,.0f}" if value >= 10 else f"{value:.2g}", cell, count=1)
+        lines.append(f"|{label}|{'|'.join(cells)}|\n")
+    memory = _value(tables.get("Pages", ()), (MEMORY,), 1)
+    megabytes = section[4] if memory is None else round(memory / MEMORY_STEP_MB) * MEMORY_STEP_MB
+    return f"{readme[: section.end(1)]}{''.join(lines)}{section[3]}{megabytes}{readme[section.end() :]}"
+
+
+def _value(rows: Sequence[Sequence[str]], names: Sequence[str], column: int) -> float | None:
+    numbers = [NUMBER.match(row[column].rpartition("worst ")[2]) for row in rows if row[0] in names]
+    return max((float(number[0].replace(",", "")) for number in numbers if number), default=None)
