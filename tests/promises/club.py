@@ -59,10 +59,10 @@ class Browser:
     def get(self, path: str) -> requests.Response:
         return self._session.get(self._url + path, timeout=TIMEOUT_SECONDS)
 
-    def send(self, path: str, **fields: str) -> None:
+    def send(self, path: str, files: Any = None, **fields: str) -> None:
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.get(path).text)[0]
         form = {"csrfmiddlewaretoken": token, **fields}
-        answer = self._session.post(self._url + path, form, allow_redirects=False, timeout=TIMEOUT_SECONDS)
+        answer = self._session.post(self._url + path, form, files=files, allow_redirects=False, timeout=TIMEOUT_SECONDS)
         assert answer.ok, answer.text
 
 

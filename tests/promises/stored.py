@@ -37,6 +37,12 @@ class Services:
     # Further variables for all of their processes.
     environment: dict[str, str] = field(default_factory=dict)
 
+    @classmethod
+    def in_directory(cls, checkout: Path, python: Path, data: Path) -> "Services":
+        """The services on the SQLite databases and the keys of a board's data directory."""
+        databases = {name: f"sqlite:///{data / name / 'db.sqlite3'}" for name in DATABASES if (data / name).exists()}
+        return cls(checkout, python, databases, data / "keys", {"BOARD_DATA": str(data)})
+
     def manage(self, service: str, *arguments: str) -> str:
         """The output of a command of manage.py, which must succeed."""
         with self._start(service, arguments, {}, subprocess.PIPE) as process:

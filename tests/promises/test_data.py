@@ -20,7 +20,7 @@ from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, private_club, stored
+from promises import club, private_club, site_settings, stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -29,9 +29,9 @@ from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
-# The first passes through all migrations, format 7 has data in every service, and the last has private boards.
+# The first passes through all migrations, format 7 has data in every service, and the last is the newest.
 # The others are left to the soak.
-FIRST = ("format-1", "format-7", "format-12")
+FIRST = ("format-1", "format-7", "format-13")
 FORMATS = soak_after(len(FIRST), [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))])
 Json = dict[str, Any]
 
@@ -69,6 +69,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
         if "club" in story:
             check_club(board, story)
             check_mail(board, story, mail)
+        if "site" in story:
+            check_site(board, Services.in_directory(ROOT, Path(sys.executable), tmp_path), story["site"])
         check_the_board_goes_on(board, story)
 
 
@@ -117,6 +119,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
             if "club" in story:
                 check_club(board, story)
                 check_mail(board, story, mail)
+            if "site" in story:
+                check_site(board, services, story["site"])
 
 
 def as_before(today: Any, before: Any) -> Any:
@@ -151,6 +155,10 @@ def check_club(board: RunningBoard, story: Json) -> None:
     wait_until(lambda: is_as_before(club.observe, story["club"]), "what the release showed")
     if "private" in story:
         wait_until(lambda: is_as_before(private_club.observe, story["private"]), "what the release showed to each reader")
+
+
+def check_site(board: RunningBoard, services: Services, part: Json) -> None:
+    assert as_before(site_settings.observe(board, services, part), part["observed"]) == part["observed"]
 
 
 def check_mail(board: RunningBoard, story: Json, server: MailServer) -> None:

@@ -23,7 +23,7 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, private_club, stored
+from promises import club, private_club, site_settings, stored
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
@@ -102,6 +102,11 @@ def has_mail_task(services: Services) -> bool:
     return (services.checkout / "services/web/src/board_web/tasks.py").exists()
 
 
+def has_site_settings(services: Services) -> bool:
+    """The staff area, where the site's look and its mail server are set, came with format 13."""
+    return (services.checkout / "services/web/src/board_web/staff").exists()
+
+
 def keep_mail_waiting(services: Services, story: Json) -> None:
     if has_mail_task(services):
         services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
@@ -117,13 +122,16 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
         words = [python, "-m", "demo", command, "--data", data, *arguments]
         subprocess.run(words, cwd=data, env={"PATH": os.environ["PATH"], **MailServer().environment, **NO_LIMITS}, check=True)
 
-    databases = {name: f"sqlite:///{data / name / 'db.sqlite3'}" for name in names}
     try:
         run("up", "--detach", "--port-base", str(board.layout.port_base))
-        services = Services(checkout, python, databases, data / "keys")
+        services = Services.in_directory(checkout, python, data)
         story = tell_story(board, services)
         if "search" in names:
             story |= tell_club_story(board, services)
+        if has_site_settings(services):
+            with tempfile.TemporaryDirectory() as elsewhere:
+                run("backup", f"{elsewhere}/board.zip")  # It leaves a note in the data directory.
+            story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -153,6 +161,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
             if "search" in names:
                 with services.working(board, names, {}):
                     story |= tell_club_story(board, services)
+                    if has_site_settings(services):
+                        story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)

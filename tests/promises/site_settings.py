@@ -1,0 +1,66 @@
+"""The part of the stored story that needs format 13: the site's look and mode, a mail server, a thumbnail and a backup's note.
+
+`write_data` tells it to a release and records `observe`; `test_data` expects the same of today's code. The story has no set-up
+link, because a board with staff cannot have one.
+"""
+
+import hashlib
+import json
+import re
+from typing import Any
+
+import requests
+from photos import photo
+from promises.club import WRITER, Browser
+from promises.private_club import logged_in
+from promises.stored import Services
+from running_board import RunningBoard
+from waiting import TIMEOUT_SECONDS
+
+Json = dict[str, Any]
+NAME, ACCENT, MAIL_PASSWORD = "산악회 Hikers", "plum", "relay after commit"
+# The form would send a test message first. The server is never used, because BOARD_SMTP_URL takes precedence.
+STORE_MODE_AND_MAIL_SERVER = f"""
+from django.test import override_settings
+from board_web import smtp
+from board_web.site.current import current
+current.change(mode="club")
+with override_settings(SMTP=None):
+    smtp.store(smtp.Server("127.0.0.1", 2525, smtp.STARTTLS, "hikers", "board@example.org", {MAIL_PASSWORD!r}))
+"""
+# No page shows the mail server's password, which is encrypted with the board's secret key.
+PRINT_STORED = """
+import json, re
+from board_web import smtp
+from board_web.site.current import current
+from board_web.staff import health_notes
+has_note = bool(re.search(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", health_notes.backup().text))
+print(json.dumps({"mode": current.load().mode, "mail_server": smtp.stored().arguments(), "knows_backup": has_note}))
+"""
+
+
+def tell_story(board: RunningBoard, services: Services, picture_url: str) -> Json:
+    """Staff choose a name, a colour and a logo. Return the story with what the release shows of it."""
+    logged_in(board, WRITER).send("/mod/site", {"logo": ("logo.jpg", photo())}, site_name=NAME, accent=ACCENT)
+    services.manage("web", "shell", "--no-imports", "--command", STORE_MODE_AND_MAIL_SERVER)
+    story = {"thumbnail": f"{picture_url}/thumbnail"}
+    observed = observe(board, services, story)
+    assert (observed["name"], observed["accent"], observed["mode"]) == (NAME, ACCENT, "club")
+    assert observed["mail_server"]["password"] == MAIL_PASSWORD
+    return story | {"observed": observed}
+
+
+def observe(board: RunningBoard, services: Services, story: Json) -> Json:
+    page = Browser(board).get("/login").text
+    return json.loads(services.manage("web", "shell", "--no-imports", "--command", PRINT_STORED)) | {
+        "name": board.made("web", "GET", "site")["name"],
+        "accent": re.findall(r'data-accent="(\w+)"', page)[0],
+        "logo": _digest_of(board, re.findall(r"/logo/\w+", page)[0]),
+        "thumbnail": _digest_of(board, story["thumbnail"]),
+    }
+
+
+def _digest_of(board: RunningBoard, path: str) -> str:
+    answer = requests.get(board.urls["web"] + path, allow_redirects=False, timeout=TIMEOUT_SECONDS)
+    assert (answer.status_code, answer.headers["Content-Type"]) == (200, "image/webp"), path
+    return hashlib.sha256(answer.content).hexdigest()
