@@ -205,6 +205,20 @@ def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: Em
     wait_until(lambda: not noticed(board), "the warning to end")
 
 
+def test_delayed_notifications_are_named_and_then_waited_for(board: EmbeddedBoard, valkey: "Redis") -> None:
+    """A worker that has died while it lagged leaves this heartbeat. The service withholds its texts until that expires."""
+    heartbeat = "behind dead-worker"
+    valkey.zadd("notification:workers", {heartbeat: valkey.time()[0] + 3600})
+    try:
+        wait_until(lambda: board.made("notification", "GET", "notifications", by=1)["delayed"], "the delay")
+        done = board.run("verify", "--timeout", "4")
+    finally:
+        valkey.zrem("notification:workers", heartbeat)
+    assert (done.returncode, "differs: " in done.stdout) == (1, False), done.stdout
+    assert "within 4 s: notification is delayed" in done.stderr
+    assert board.must("verify").endswith("no difference\n")
+
+
 def test_misdirected_notification_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
     service = SERVICES["notification"]
     with closing(sqlite3.connect(board.layout.database_file(service), timeout=TIMEOUT_SECONDS, isolation_level=None)) as database:

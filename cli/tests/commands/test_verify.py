@@ -8,29 +8,34 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from board_cli.clients.api import Refused
 from board_cli.commands import verify
 from board_cli.deployment.layout import Layout
 from board_cli.terminal import Terminal
 from board_cli.verify import Differences, LogView, SourceData
+from board_cli.verify.delays import Delayed
 
 
 @pytest.fixture
 def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
     """Return a function that runs the command with scripted comparison passes, and returns the findings that it would report.
 
-    A pass is (events in the log, differences, optionally whether the projection is complete), and takes one second on a fake
-    clock. The last pass repeats.
+    A pass is (events in the log, differences, optionally whether the projection is complete) or an exception, and takes one
+    second on a fake clock. The last pass repeats.
     """
     now = [0.0]
     monkeypatch.setattr("time.monotonic", lambda: now[0])
     monkeypatch.setattr("time.sleep", lambda seconds: None)
 
-    def run(*results: tuple[int, int] | tuple[int, int, bool], timeout: float = 60.0) -> verify.Findings:
+    def run(*results: tuple[int, int] | tuple[int, int, bool] | Exception, timeout: float = 60.0) -> verify.Findings:
         left = list(results)
 
         def compare(layout: Layout, terminal: Terminal, deadline: float) -> verify.Findings:
             now[0] += 1.0
-            events, count, *complete = left.pop(0) if len(left) > 1 else left[0]
+            result = left.pop(0) if len(left) > 1 else left[0]
+            if isinstance(result, Exception):
+                raise result
+            events, count, *complete = result
             return verify.Findings(Differences(["differs"] * count), SourceData(), LogView(events=events), 0, *complete)
 
         monkeypatch.setattr(verify, "_compare", compare)
@@ -57,7 +62,25 @@ def test_difference_that_disappears_without_a_new_event_is_reported(passes: Call
 
 def test_incomplete_projection_is_waited_for(passes: Callable[..., verify.Findings]) -> None:
     assert passes((5, 9, False), (5, 4, False), (5, 0)).differences.texts == []
-    assert len(passes((5, 9, False)).differences.texts) == 9
+    assert passes(*[(5, 9, False)] * 40, (5, 0)).differences.texts == []
+    with pytest.raises(Delayed, match="read-view"):
+        passes((5, 9, False))
+
+
+@pytest.mark.parametrize("delay", [Delayed("it lags"), Refused(503, "it lags")])
+def test_delay_is_waited_for_until_the_timeout_and_then_named(passes: Callable[..., verify.Findings], delay: Exception) -> None:
+    assert passes(*[delay] * 40, (5, 0)).differences.texts == []
+    with pytest.raises(Delayed, match="it lags"):
+        passes(delay)
+
+
+def test_delay_does_not_hide_a_difference_that_was_found_before(passes: Callable[..., verify.Findings]) -> None:
+    assert len(passes((5, 2), Delayed("it lags")).differences.texts) == 2
+
+
+def test_other_refusals_end_the_command_at_once(passes: Callable[..., verify.Findings]) -> None:
+    with pytest.raises(Refused):
+        passes(Refused(500, "a bug"), (5, 0))
 
 
 def test_timeout_applies_while_the_log_keeps_growing(passes: Callable[..., verify.Findings]) -> None:

@@ -10,6 +10,7 @@ from board_cli.clients.api import NoResponse
 from board_cli.sample.ledger import Entry
 from board_cli.terminal import Terminal
 from board_cli.verify import LogView, SourceData
+from board_cli.verify.delays import Delayed
 
 from .fake_services import FakeBoard, article
 
@@ -25,6 +26,13 @@ def test_articles_named_by_log_lists_or_ledger_are_all_read() -> None:
     assert sources.boards == {"1": ["6", "3", "2", "1"], "2": []}
     assert sources.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
     assert sources.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
+
+
+def test_withheld_comment_count_is_a_delay_and_not_zero(monkeypatch: pytest.MonkeyPatch) -> None:
+    board = FakeBoard()
+    monkeypatch.setattr(board, "by_ids", lambda *arguments: [{"article_id": "3", "comment_count": 0, "withheld": True}])
+    with Terminal().progress() as progress, pytest.raises(Delayed, match="withholds the count of article 3"):
+        SourceData.read(board, LogView(), [], progress)
 
 
 def test_unreachable_service_raises_instead_of_looking_empty() -> None:

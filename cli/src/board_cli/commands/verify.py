@@ -9,6 +9,8 @@ the file of acknowledged writes ("promises") that `./board load` keeps. The chec
 5. the search index has the owning services' articles and comments, and finds them
 6. each member has one notification for every cause (an event that should notify them) in the log, and no others
 7. the storage of uploads has the files of every picture
+
+A service that reports a delay is waited for. If it still does at the timeout, the command fails and names the delay.
 """
 
 import argparse
@@ -17,6 +19,7 @@ import time
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
+from http import HTTPStatus
 
 from rich.progress import Progress
 
@@ -26,6 +29,7 @@ from board_cli.clients.people import tokens_of, who_has_left
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS
 from board_cli.terminal import Terminal
@@ -40,9 +44,8 @@ from board_cli.verify import (
     compare_views,
     read_log,
 )
-from board_cli.verify.compare import EVICTED
+from board_cli.verify.delays import Delayed, is_read_view_complete, notifications_of, wait_for_notifications, wait_for_projections
 from board_cli.verify.notifications import compare_notifications, people_in
-from board_cli.waiting import wait_until
 
 # Events that still wait in an outbox look like differences. So differences count only once the log has not grown for this long,
 # which is longer than an outbox relay waits to take over from a killed one (8 s).
@@ -54,7 +57,7 @@ TOKENS_AT_ONCE = 5000  # User ids are passed as the arguments of one command, wh
 
 @dataclass
 class Findings:
-    """The result of one comparison pass. `complete` is whether read-view reported its projection as complete."""
+    """The result of one comparison pass. `complete` is whether read-view's projection was still complete at its end."""
 
     differences: Differences
     origins: SourceData  # The data of the owning services.
@@ -71,6 +74,9 @@ def run(arguments: argparse.Namespace) -> int:
         with uploads.started(layout, uploads.bucket_of(layout), action) as file_checker:
             findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
             missing = json.loads(file_checker.line())
+    except Delayed as delay:
+        advice = f"see {PROGRAM} status, or give a longer --timeout"
+        raise CliError(f"verification could not be completed within {arguments.timeout:g} s: {delay}; {advice}") from delay
     except (Refused, NoResponse) as error:
         raise CliError(f"verification could not be completed: {error}") from error
     if arguments.forget_lost_files:
@@ -83,7 +89,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
-    """Compare until nothing differs, or the log has stopped growing.
+    """Compare until nothing differs, or the log has stopped growing. Raises Delayed if a delay lasts until the deadline.
 
     The first pass with differences is kept until the log grows, and is reported even if later passes find none. The reason is
     that read-view repairs missing data when it is requested, so the comparison itself can hide a real difference.
@@ -91,17 +97,38 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> 
     event_count, grew_at = -1, 0.0
     first_mismatch: Findings | None = None
     while True:
-        findings = _compare(layout, terminal, deadline)
+        try:
+            findings = _compare_unless_delayed(layout, terminal, deadline)
+        except Delayed:
+            if time.monotonic() <= deadline:
+                time.sleep(POLL_SECONDS)
+                continue
+            if first_mismatch is None:
+                raise
+            return first_mismatch
         now = time.monotonic()
         if findings.log.events != event_count:
             event_count, grew_at, first_mismatch = findings.log.events, now, None
-        if findings.differences.texts and findings.complete:
+        if findings.differences.texts:
             first_mismatch = first_mismatch or findings
-        if first_mismatch is None and not findings.differences.texts:
+        if first_mismatch is None:
             return findings
         if now - grew_at > QUIET_SECONDS or now > deadline:
-            return first_mismatch or findings
+            return first_mismatch
         time.sleep(POLL_SECONDS)
+
+
+def _compare_unless_delayed(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
+    """Make one pass. Raises Delayed if a service could not give its final answers, so that the pass has to be repeated."""
+    try:
+        findings = _compare(layout, terminal, deadline)
+    except Refused as refusal:
+        if refusal.status == HTTPStatus.SERVICE_UNAVAILABLE:
+            raise Delayed(f"a service is not ready: {refusal}") from refusal
+        raise
+    if findings.differences.texts and not findings.complete:
+        raise Delayed("read-view began to build its projection again")
+    return findings
 
 
 def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
@@ -113,27 +140,24 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     deleted_users = who_has_left(layout, people)
     promises = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in deleted_users]
     differences = Differences()
-    with terminal.progress() as progress:
+    with closing(board), terminal.progress() as progress:
         log = read_log(layout.bootstrap_servers)
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         lag_descriptions = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
         if lag_descriptions:
             raise CliError("the groups do not reach the end: " + "; ".join(lag_descriptions))
-        # Any list will do: its headers say whether the projection is complete. Evicting old articles counts as complete.
-        list_response = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
+        wait_for_projections(board, deadline)
         sources = SourceData.read(board, log, ledger, progress)
         compare_ledger(board, promises, sources, differences, progress)
         compare_views(board, sources, log, differences, progress)
         compare_popular(board, log, differences)
         compare_search(board, sources, differences, progress)
-        _compare_notifications(layout, log, differences, progress)
-    board.close()
-    is_complete = list_response.headers.get("X-Source") == "projection" or EVICTED in list_response.headers
-    return Findings(differences, sources, log, len(ledger), is_complete)
+        _compare_notifications(layout, log, differences, progress, deadline)
+        return Findings(differences, sources, log, len(ledger), is_read_view_complete(board))
 
 
-def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
+def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress, deadline: float) -> None:
     """Compare each member's notifications with the log. This needs their tokens, because notifications are private."""
     people, tokens = people_in(log.causes), dict[str, str]()
     for start in range(0, len(people), TOKENS_AT_ONCE):
@@ -141,13 +165,10 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
         deleted_users = who_has_left(layout, batch)
         tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in deleted_users}
     with closing(Board.of(layout, tokens)) as board:
-        # Responses are `delayed`, and lack their texts, until shortly after the notification worker's lag is 0. Wait for that.
         if any_member := next(iter(tokens), None):
-            read_notifications = partial(board.call, "notification", "GET", "notifications", by=any_member)
-            wait_until(lambda: not read_notifications().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)
+            wait_for_notifications(board, deadline, any_member)
         members = progress.track(tokens, description="comparing the notifications")
-        fetch = partial(board.pages, "notification", "notifications/all")
-        compare_notifications(log.causes, members, lambda user_id: fetch(by=user_id), differences)
+        compare_notifications(log.causes, members, partial(notifications_of, board, deadline), differences)
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:

@@ -15,6 +15,7 @@ from rich.progress import Progress
 from board_cli.clients.api import Board, Json
 from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
+from board_cli.verify.delays import EVICTED
 from board_cli.verify.log_view import ZONE, LogView
 from board_cli.verify.removals import Removals
 from board_cli.verify.sources import SourceData
@@ -26,8 +27,6 @@ TEXTS_CACHED = 10_000
 # At most this many unlisted articles are requested by id, to report whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
-# read-view sends this header once it has evicted old articles from Valkey. The article service then serves the rest of a list.
-EVICTED = "X-Evicted-Below"
 OTHER_SORTS = ("active", "liked")
 EXCERPT_MIN = excerpts.EXCERPT_MIN
 

@@ -7,6 +7,7 @@ from rich.progress import Progress
 
 from board_cli.clients.api import Board, Json
 from board_cli.sample.ledger import Entry
+from board_cli.verify.delays import Delayed
 from board_cli.verify.log_view import LogView
 
 
@@ -23,7 +24,10 @@ class SourceData:
 
     @classmethod
     def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "SourceData":
-        """Read all articles, and the fate of missing ones that the event log or the load generator's ledger names."""
+        """Read all articles, and the fate of missing ones that the event log or the load generator's ledger names.
+
+        Raises Delayed if the comment service does not know yet that an article can be read, or it was deleted just now.
+        """
         sources = cls()
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}
@@ -33,6 +37,8 @@ class SourceData:
             sources.like_counts[article["id"]] = int(article["like_count"])
             sources.boards.setdefault(article["board_id"], []).append(article["id"])
         for thread in board.by_ids("comment", "comment-counts", list(sources.articles)):
+            if thread.get("withheld"):
+                raise Delayed(f"comment withholds the count of article {thread['article_id']}")
             sources.comment_counts[thread["article_id"]] = int(thread["comment_count"])
         sources.deleted = named - sources.articles.keys()
         access = board.by_ids("article", "articles/access", sorted(sources.deleted))
