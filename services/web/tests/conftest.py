@@ -24,6 +24,11 @@ def _static_files() -> Iterator[None]:
     shutil.rmtree(settings.STATIC_ROOT)
 
 
+@pytest.fixture(autouse=True)
+def _forget_the_sign_up_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("board_web.accounts.admission._last_mode", "open")
+
+
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
     """A real Valkey."""

@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
+from board_web.accounts import admission
 from board_web.learn import control as module
 from private_reading import Reading, reading
 from servicekit.rest.problems import Unavailable
@@ -63,6 +64,12 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
     for name, drill in DRILLS.items():
         assert f'href="/console/drills/{name}"' in page.html and drill.title.ko in page.text
         assert drill.question.ko in guest.get(f"/console/drills/{name}").text
+
+
+def test_guest_is_sent_to_log_in_while_sign_up_is_closed(guest: Any, control: ControlPort) -> None:
+    admission.set_mode("closed")
+    assert "먼저 가입하기" not in at_the_machine(guest).get("/learn/12").text  # Korean: "sign up first"
+    assert predict_and_start(guest).location == "/login?next=%2Flearn%2F12"
 
 
 @pytest.mark.full

@@ -10,12 +10,14 @@ import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
-from board_web.accounts import standing
-from board_web.accounts.models import Invitation, User
+from board_web.accounts import admission, standing
+from board_web.accounts.models import Invitation, SignUpMode, User
 from board_web.clients.http import Refused
+from board_web.site.current import current
 from page_visitor import PASSWORD, Visitor
 
 Join = Callable[..., Visitor]
@@ -51,6 +53,24 @@ def test_staff_choose_who_signs_up_and_invite(join: Join) -> None:
 
     mina.post(PAGE, mode="closed")
     assert "not taking new members" in Visitor("en").get("/signup").text
+
+
+@pytest.mark.parametrize("path", ["/", "/login"])
+def test_pages_offer_sign_up_unless_it_is_closed(join: Join, guest: Visitor, path: str) -> None:
+    staff = join("mina", is_staff=True)
+    for mode, is_offered in (("closed", False), ("invitation", True), ("closed", False), ("open", True)):
+        assert staff.post(PAGE, mode=mode).status == 303
+        assert ('href="/signup' in guest.get(path).html) is is_offered, mode
+
+
+def test_sign_up_closed_by_another_process_is_seen_after_a_reload(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    timer = Mock()
+    monkeypatch.setattr("board_web.site.current.threading.Timer", timer)
+    current.follow(admission.mode)
+    SignUpMode.objects.update_or_create(only=1, defaults={"mode": "closed"})
+    _, reload, arguments = timer.call_args.args
+    reload(*arguments)
+    assert 'href="/signup' not in guest.get("/").html
 
 
 def test_a_suspension_ends_sessions_for_good_and_is_explained_after_the_right_password(join: Join) -> None:

@@ -10,6 +10,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.conf import settings
+from django.db import transaction
 from django.db.models import F, QuerySet
 from django.urls import reverse
 from servicekit.outbox.publishing import now, unit_of_work
@@ -26,6 +27,7 @@ USES_MAX = 1000
 CODE_BYTES = 16
 # Also finds the code in a whole link, or before a full stop that a mail program took for part of the link.
 _CODE = re.compile(f"[0-9a-f]{{{2 * CODE_BYTES}}}")
+_last_mode = OPEN  # What `mode` has last returned in this process.
 
 
 class NotAdmitted(FieldForbidden):
@@ -36,7 +38,14 @@ class NotAdmitted(FieldForbidden):
 
 
 def mode() -> str:
-    return SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
+    global _last_mode  # noqa: PLW0603 - a cache for `is_offered`, which must not query the database
+    found = _last_mode = SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
+    return found
+
+
+def is_offered() -> bool:
+    """Return whether pages link to sign-up, without a query. Another process's change shows after the next call of `mode`."""
+    return _last_mode != CLOSED
 
 
 def set_mode(chosen: str) -> None:
@@ -44,6 +53,7 @@ def set_mode(chosen: str) -> None:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen})
+        transaction.on_commit(mode)  # Refreshes the cache of `is_offered`.
 
 
 def needs_approval() -> bool:

@@ -22,6 +22,7 @@ from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
 
+from board_web.accounts import admission
 from board_web.console import access
 from board_web.learn import control, state
 from board_web.learn.control import Run
@@ -97,7 +98,7 @@ def _page(request: HttpRequest, this_drill: Drill, context: dict[str, Any]) -> H
         return see_other(request.path + RUN)
     user = user_of(request)
     if user is None:
-        return see_other(reverse("pages:sign-up", query={"next": request.path}))
+        return see_other(reverse("pages:sign-up" if admission.is_offered() else "pages:log-in", query={"next": request.path}))
     if problem := _start(request, this_drill, int(answer), user.name):
         return _show(request, this_drill, context, problem)
     return see_other(request.path + RUN)

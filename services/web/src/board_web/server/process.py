@@ -22,6 +22,7 @@ from servicekit.rest import headers
 from servicekit.rest.server import DRAIN_POLL_SECONDS
 from servicekit.runtime.processes import bound
 
+from board_web.accounts import admission
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
 from board_web.live.presence import Presence
@@ -104,7 +105,7 @@ def serve(host: str, port: int) -> None:
         # DRF's static files are for its browsable API, which is turned off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
-        current.follow()  # Loads the site's settings, and reloads them periodically.
+        current.follow(admission.mode)  # Loads the site's settings and who may sign up, and reloads them periodically.
         pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(

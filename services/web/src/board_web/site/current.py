@@ -5,6 +5,7 @@ The web process loads it before serving, after each change, and once a minute to
 
 import logging
 import threading
+from collections.abc import Callable
 
 from django.db import Error, connection
 from django.db.models import Value
@@ -50,18 +51,21 @@ class Current:
         Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}")))
         self.load()
 
-    def follow(self) -> None:
-        """Reload the site's and the SMTP settings now and periodically. While the database is down, the last values stay."""
+    def follow(self, *loaders: Callable[[], object]) -> None:
+        """Reload the site's and the SMTP settings now and periodically. While the database is down, the last values stay.
+
+        `loaders` refresh the caches of other apps at the same times.
+        """
         try:
-            self.load()
-            smtp.load()
+            for load in (self.load, smtp.load, *loaders):
+                load()
             pause = RELOAD_SECONDS
         except Error as error:
             log.warning("the board's name and rules are not known: %s", error)
             pause = RETRY_SECONDS
         finally:
             connection.close()
-        timer = threading.Timer(pause, self.follow)
+        timer = threading.Timer(pause, self.follow, loaders)
         timer.daemon = True
         timer.start()
 

@@ -24,6 +24,7 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 
+from board_web.accounts import admission
 from board_web.clients.reader import scope as reader_scope
 from board_web.clients.schemas import Article, Board, Comment
 from board_web.markup import direction
@@ -39,6 +40,7 @@ from board_web.ui import mention_links, people
 register = template.Library()
 register.filter("one_line", stringfilter(direction.one_line))
 register.filter("isolated", stringfilter(direction.isolated))
+register.simple_tag(admission.is_offered, name="offers_sign_up")
 CACHE_ENTRIES = 2048
 CACHE_BYTES = 16 << 20
 THREADS_BYTES = 4 << 20
