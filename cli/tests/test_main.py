@@ -83,7 +83,7 @@ def test_command_fails_with_a_hint_if_no_board_is_running(
     command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main([*command.split(), "--data", str(tmp_path)]) == 1
-    assert capsys.readouterr().err == f"board: no board is running on {tmp_path}; start it with ./board up\n"
+    assert capsys.readouterr().err == f"board: no board is running on {tmp_path}; start it with ./board up --data {tmp_path}\n"
 
 
 def test_down_succeeds_if_no_board_is_running(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -99,7 +99,7 @@ def test_all_original_brokers_are_replaced_although_the_commands_are_killed(tmp_
             kill_when(board, lambda now: now.adding, "brokers", "add")
             board.must("brokers", "add")
             kill_when(board, moment, "brokers", "remove", str(old))
-            assert f"brokers remove {old} resumes it" in board.run("status").stdout
+            assert f"brokers --data {board.layout.data} remove {old} resumes it" in board.run("status").stdout
             if old == 1:
                 board.down()
                 board.up()

@@ -198,7 +198,7 @@ def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: Em
     wait_until(lambda: noticed(board) == {"article"}, "the worker to notice it")
     status = board.run("status")
     assert status.returncode == 1
-    assert re.search(r"article needs repair: the database is older than the log .* Run `\S*board republish`", status.stdout)
+    assert re.search(r"article needs repair: the database is older than the log .* Run `\S*board republish --data", status.stdout)
     assert "corrected 1 rows, deleted 1" in board.must("republish")
     assert board.made("read-view", "GET", f"articles/{edited}")["title"] == "kept"
     assert board.call("read-view", "GET", f"articles/{lost}").status_code == 410

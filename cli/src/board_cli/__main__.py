@@ -17,7 +17,7 @@ from pathlib import Path
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
 
-from board_cli import __version__
+from board_cli import __version__, hints
 from board_cli.deployment.containers import require_offered
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
@@ -296,9 +296,12 @@ def _run(words: list[str]) -> int:
         parser.error(f"argument COMMAND: invalid choice: {name!r}; {hint}")
     arguments = parser.parse_args(words)
     require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
-    if "data" in arguments:
-        arguments.data = arguments.data.expanduser().resolve()
-    return int(importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}").run(arguments))
+    command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
+    if "data" not in arguments:
+        return int(command.run(arguments))
+    arguments.data = arguments.data.expanduser().resolve()
+    with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", "compose"}):  # Those commands take no --data.
+        return int(command.run(arguments))
 
 
 if __name__ == "__main__":

@@ -10,6 +10,8 @@ from rich.console import Console
 from rich.progress import Progress, ProgressColumn
 from rich.table import Table
 
+from board_cli.hints import with_data
+
 WIDTH_MIN = 180
 
 
@@ -20,9 +22,9 @@ class Terminal(Console):
         self.width = max(self.width, WIDTH_MIN)
 
     def say(self, text: str) -> None:
-        """Print one line without markup or wrapping."""
+        """Print one line without markup or wrapping. A command that it suggests gets the user's `--data`."""
         with contextlib.suppress(OSError):
-            self.print(text, markup=False, soft_wrap=True)
+            self.print(with_data(text), markup=False, soft_wrap=True)
 
     def show(self, table: Table) -> None:
         with contextlib.suppress(OSError):

@@ -8,7 +8,6 @@ may be replaced. `containers.is_inside` is true under Docker Compose and Kuberne
 import argparse
 import itertools
 import os
-import shlex
 import shutil
 import sys
 import tempfile
@@ -22,7 +21,7 @@ from board_cli.deployment import containers, first_location, uploads_record
 from board_cli.deployment.layout import PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.files import sync
-from board_cli.installation import PROGRAM, default_data
+from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
@@ -61,8 +60,7 @@ def run(arguments: argparse.Namespace) -> int:
     elif containers.is_inside():
         terminal.say("    docker compose up --wait")
     else:
-        option = "" if layout.data == default_data().resolve() else f" --data {shlex.quote(str(layout.data))}"
-        terminal.say(f"    {PROGRAM} up{option}")
+        terminal.say(f"    {PROGRAM} up")
         terminal.say("set its variables first, such as BOARD_SMTP_URL; also BOARD_PUBLIC_URL, unless the board remembers it")
         terminal.say(f"beside a running board, add other ports, such as --port-base {PORT_BASE + 10000}")
     return 0
