@@ -81,6 +81,20 @@ def take_elements(count: int, size_min: int, left: int, name: str) -> None:
         raise MalformedMessage(f"{name}: the message has more than {ELEMENTS_MAX} array elements")
 
 
+def skip_tagged(buffer: Any, position: int, end: int, name: str) -> int:
+    """Return the position after the tagged fields of a struct that declares none. Raises MalformedMessage if they are invalid."""
+    count, position = read_uvarint(buffer, position)
+    take_elements(count, 2, end - position, name)  # a tag and a size take at least 2 bytes
+    last = -1
+    for _ in range(count):
+        tag, position = read_uvarint(buffer, position)
+        size, position = read_uvarint(buffer, position)
+        if tag <= last or size > end - position:
+            refuse_length(name, size, end - position)
+        last, position = tag, position + size
+    return position
+
+
 def refuse_length(name: str, length: int, left: int) -> None:
     what = "null is not allowed" if length == -1 else f"its length {length} is not within the {left} bytes left"
     raise MalformedMessage(f"{name}: {what}")
@@ -138,6 +152,7 @@ class Source:
             "read_uvarint": read_uvarint,
             "write_uvarint": write_uvarint,
             "take_elements": take_elements,
+            "skip_tagged": skip_tagged,
             "refuse_length": refuse_length,
             "refuse_string": refuse_string,
             "refuse_text": refuse_text,

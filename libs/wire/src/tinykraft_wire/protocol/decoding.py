@@ -116,13 +116,13 @@ class _Decoder:
         """Emit a read of a length: a varint (plus one) in flexible versions, else two bytes for strings and four for the rest."""
         source, length = self.source, self.source.temporary("n")
         if self.flexible:
-            source.add(indent, f"{length} = b[p]", label)
-            source.add(indent, f"if {length} < 128: p += 1", label)  # the usual one-byte varint is read inline
+            source.add(indent, f"{length} = b[p] - 1", label)
+            source.add(indent, f"if {length} < 127: p += 1", label)  # the usual one-byte varint is read inline
             source.add(indent, "else:", label)
             source.add(indent + 1, f"{length}, p = read_uvarint(b, p)", label)
+            source.add(indent + 1, f"{length} -= 1", label)
             if kind == "string":
-                source.add(indent + 1, f"if {length} > {STRING_BYTES_MAX + 1}: refuse_string({label!r}, {length} - 1)", label)
-            source.add(indent, f"{length} -= 1", label)
+                source.add(indent + 1, f"if {length} > {STRING_BYTES_MAX}: refuse_string({label!r}, {length})", label)
         else:
             code = fixed_code("int16" if kind == "string" else "int32")
             source.add(indent, f"{length}, = {source.name(code.unpack_from, 'unpack')}(b, p)", label)
@@ -177,6 +177,9 @@ class _Decoder:
     def _tagged(self, indent: int, fields: list[Field]) -> None:
         """Emit reads of the tagged fields at the end, which have ascending tags and a size each. Unknown ones are skipped."""
         source, label = self.source, f"{self.cls.__name__}'s tagged fields"
+        if not fields:
+            source.add(indent, f"p = skip_tagged(b, p, end, {label!r}) if b[p] else p + 1", label)
+            return
         count, tag, size, last, start, whole = map(source.temporary, ("count", "tag", "size", "last", "start", "whole"))
         source.add(indent, f"{count} = b[p]", label)
         source.add(indent, "p += 1", label)

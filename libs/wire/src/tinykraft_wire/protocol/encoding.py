@@ -36,14 +36,14 @@ def holds_records(kind: Any) -> bool:
 
 
 class _Encoder:
-    """Emits the code that writes the struct in the local variable `variable`."""
+    """Emits the code that writes the struct that `expression` gives."""
 
-    def __init__(self, source: Source, cls: type[Struct], version: int, flexible: bool, variable: str) -> None:
+    def __init__(self, source: Source, cls: type[Struct], version: int, flexible: bool, expression: str) -> None:
         self.source = source
         self.cls = cls
         self.version = version
         self.flexible = flexible
-        self.variable = variable
+        self.expression = expression
 
     def emit(self, indent: int) -> None:
         for field in self.cls.FIELDS:
@@ -54,14 +54,9 @@ class _Encoder:
         if self.flexible:
             self._tagged(indent, [f for f in present if f.tag is not None])
 
-    def _nested(self, indent: int, cls: type[Struct], value: str, label: str) -> None:
-        variable = self.source.temporary("o")
-        self.source.add(indent, f"{variable} = {value}", label)
-        _Encoder(self.source, cls, self.version, self.flexible, variable).emit(indent)
-
     def _of(self, field: Field) -> str:
         """Return the expression for a field's value."""
-        return f"{self.variable}.{field.name}"
+        return f"{self.expression}.{field.name}"
 
     def _label(self, field: Field) -> str:
         return f"{self.cls.__name__}.{field.name}"
@@ -117,7 +112,7 @@ class _Encoder:
                 source.add(indent, "else:", label)
                 indent += 1
                 source.add(indent, "out.append(1)", label)
-            self._nested(indent, field.kind, value, label)
+            _Encoder(source, field.kind, self.version, self.flexible, value).emit(indent)
 
     def _length(self, indent: int, kind: str, length: str, label: str) -> None:
         source = self.source
@@ -185,7 +180,7 @@ class _Encoder:
         elif isinstance(element, str):
             self._length_prefixed(indent + 1, element, nullable=False, value=item, label=label)
         else:
-            self._nested(indent + 1, element, item, label)
+            _Encoder(source, element, self.version, self.flexible, item).emit(indent + 1)
 
     def _tagged(self, indent: int, fields: list[Field]) -> None:
         """Emit writes of the tagged fields that differ from their defaults, in the order of their tags."""
