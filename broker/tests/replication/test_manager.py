@@ -339,6 +339,18 @@ def test_config_change_of_one_topic_does_not_rebuild_the_others() -> None:
     assert node.replicas.topic_configs["t1"] is not configs["t1"]
 
 
+def test_an_append_that_commits_nothing_wakes_no_consumer(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node()
+    node.create()
+    partition = node.replicas.find("t", 0)
+    node.replicas.append(partition, batch(), 1)
+    partition.consumers[pytest.fail] = None
+    monkeypatch.setattr(partition, "advance", lambda now_ms: False)  # As if followers had yet to fetch the record.
+    node.replicas.append(partition, batch(), 1)
+    node.turn()
+    assert len(partition.consumers) == 1
+
+
 def test_waiters_are_woken_once_per_turn() -> None:
     node = Node()
     node.create()

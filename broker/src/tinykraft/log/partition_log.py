@@ -129,19 +129,21 @@ class PartitionLog(LocalLog):
         except KafkaError:
             self.log_end_offset = end_offset
             raise
-        size = count = 0
-        for header, _ in batches:
-            size += header.size
-            if count and self._is_due(header, size, now_ms):
+        headers: list[BatchHeader] = []
+        buffers: list[Buffer] = []
+        size = 0
+        for header, batch in batches:
+            size += len(batch)
+            if headers and self._is_due(header, size, now_ms):
                 break
-            count += 1
-        run = batches[:count]
-        self._append([header for header, _ in run], [batch for _, batch in run])
-        for header, batch in run:
+            headers.append(header)
+            buffers.append(batch)
+        self._append(headers, buffers)
+        for number, header in enumerate(headers):
             if header.producer_id >= 0:
-                self._note_producer(header, (batch,))
+                self._note_producer(header, (buffers[number],))
             self.assign_epoch(header.partition_leader_epoch, header.base_offset)
-        return count
+        return len(headers)
 
     def _write(self, header: BatchHeader, buffers: list[Buffer], now_ms: int) -> None:
         """Append one batch as the leader, rolling first if necessary. On a full disk nothing is appended."""
