@@ -336,3 +336,15 @@ def test_follower_with_a_full_disk_leaves_the_isr_without_failing_writes(machine
     machines.wait_until_in_sync()
     assert machines.produce() is ErrorCode.NONE
     assert machines[follower].fatal == []
+
+
+def test_idle_nodes_fetch_less_often_from_the_quorum_and_stay_up_to_date() -> None:
+    machines = Machines()
+    machines.start()
+    controller = machines.controller
+    drivers = [machines[node_id].broker.driver for node_id in IDS]
+    for driver in drivers:
+        driver.is_idle = lambda: True
+    machines.run(10_000)
+    assert {parked.fetch.max_wait_ms for parked in machines[controller].broker.driver.core.leader.parked.values()} == {750}
+    assert machines.controller == controller and all(driver.is_up_to_date(8000) for driver in drivers)

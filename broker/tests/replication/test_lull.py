@@ -42,11 +42,36 @@ def waits(node: Node, milliseconds: int, *, min_bytes: int = 1) -> bool:
     return not is_early and len(asked.answers) == 1
 
 
+def until_tick(node: Node) -> int:
+    """Return the time until the next multiple of `LONG_MS`, at which the long waits of a lull end."""
+    return LONG_MS - node.services.clock.monotonic_ms() % LONG_MS
+
+
+def test_long_waits_end_together_and_then_keep_their_length(quiet: Node) -> None:
+    quiet.pass_time(until_tick(quiet) + 3000)
+    assert waits(quiet, LONG_MS - 3000)
+    assert waits(quiet, LONG_MS)
+    quiet.pass_time(LONG_MS - 1)
+    assert waits(quiet, LONG_MS), "a timer that fires a moment early must not cause another fetch"
+
+
+def test_unchanged_high_watermarks_are_not_written_in_a_lull(quiet: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    written: list[object] = []
+    monkeypatch.setattr(quiet.services.logs._checkpoints, "write_soon", lambda path, data: written.append(path))
+    quiet.services.replicas.checkpoint_high_watermarks()
+    assert not written
+    quiet.services.logs.high_watermarks["read", 0] = 7
+    quiet.services.replicas.checkpoint_high_watermarks()
+    assert len(written) == 1
+
+
 def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
+    quiet.pass_time(until_tick(quiet))
     assert waits(quiet, LONG_MS)
     quiet.produce("other", b"a")
     assert waits(quiet, SHORT_WAIT_MS)
     quiet.pass_time(QUIET_AFTER_MS)
+    quiet.pass_time(until_tick(quiet))
     assert waits(quiet, LONG_MS)
     assert not quiet.services.replicas.lull._waiting
 
@@ -55,6 +80,7 @@ def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
 @pytest.mark.parametrize("event", ["record", "metadata"])
 def test_activity_on_another_topic_ends_a_long_wait_if_enabled(quiet: Node, event: str, is_on: bool) -> None:
     quiet.services.replicas.lull.is_on = is_on
+    quiet.pass_time(until_tick(quiet))
     asked = quiet.send(request(wanted("read", 0), max_wait_ms=LONG_MS), BY_NAME)
     quiet.pass_time(1000)
     if event == "record":

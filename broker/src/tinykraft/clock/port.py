@@ -24,3 +24,11 @@ class Clock(Protocol):
 
     def call_soon(self, callback: Callable[[], None]) -> None:
         """Run `callback` after the current turn of the loop."""
+
+
+def next_tick_ms(clock: Clock, interval_ms: int) -> int:
+    """Return the multiple of `interval_ms` that is nearest to one interval from now, as the deadline of a periodic timer.
+
+    Such timers fire together (timer coalescing). An idle node pays more for each wake-up than for the work that it then does.
+    """
+    return (clock.monotonic_ms() + interval_ms * 3 // 2) // interval_ms * interval_ms

@@ -15,7 +15,7 @@ import posixpath
 from collections.abc import Callable, Iterator
 from functools import cache
 
-from tinykraft.clock.port import Clock, Timer
+from tinykraft.clock.port import Clock, Timer, next_tick_ms
 from tinykraft.log.failure import NO_SPACE
 from tinykraft.storage.port import Storage
 
@@ -79,7 +79,7 @@ class DiskReserve:
             self._refused_bytes = max(self._refused_bytes, size)
             if not self.is_full:
                 self._become_full()
-                self._check_after(0)
+                self._check_at(self._clock.monotonic_ms())
 
     @contextlib.contextmanager
     def lend(self, size: int = 0, *, is_essential: bool = True) -> Iterator[None]:
@@ -103,17 +103,17 @@ class DiskReserve:
             self._directory,
         )
 
-    def _check_after(self, delay_ms: int) -> None:
+    def _check_at(self, due_ms: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._check)
+        self._timer = self._clock.call_at(due_ms, self._check)
 
     def _check(self) -> None:
         """Decide whether the disk is full, and refill the reserve.
 
         Only a write proves either state: the free bytes leave out the blocks that root may use, and know nothing of quotas.
         """
-        self._check_after(CHECK_MS)
+        self._check_at(next_tick_ms(self._clock, CHECK_MS))
         if not self.is_full:
             self._adjust_size()
             if self._free_bytes() < BLOCK_BYTES and not self._has_room_for(BLOCK_BYTES):

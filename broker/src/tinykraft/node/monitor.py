@@ -3,7 +3,7 @@
 Only a node with a metrics address has this timer, so it does not affect simulated nodes.
 """
 
-from tinykraft.clock.port import Timer
+from tinykraft.clock.port import Timer, next_tick_ms
 from tinykraft.metrics import Summary
 from tinykraft.node.broker import Broker
 from tinykraft.node.metrics_page import page_of
@@ -45,7 +45,7 @@ class Monitor:
 
     def _schedule(self) -> None:
         is_quiet = self._broker.config.is_broker and self._broker.services.replicas.lull.is_quiet  # The broker is idle.
-        due_ms = self._clock.monotonic_ms() + (QUIET_SAMPLE_MS if is_quiet else SAMPLE_MS)
+        due_ms = next_tick_ms(self._clock, QUIET_SAMPLE_MS) if is_quiet else self._clock.monotonic_ms() + SAMPLE_MS
         self._timer = self._clock.call_at(due_ms, lambda: self._sample(due_ms))
 
     def _sample(self, due_ms: int) -> None:

@@ -84,7 +84,8 @@ async def serve(
             broker.abandon(str(error))
             raise StartError(str(error)) from error
         if config.is_broker:
-            broker.services.replicas.lull.is_on = short_waits
+            lull = broker.services.replicas.lull
+            lull.is_on, broker.driver.is_idle = short_waits, lambda: lull.is_quiet
         start_monitor()
         await stop.wait()
         if not fatal:

@@ -177,6 +177,7 @@ class RaftDriver(Requests):
         self._adopt_voters()
 
     def _init_state(self) -> None:
+        self.is_idle: Callable[[], bool] = lambda: False  # The fetches of an idle node wait longer.
         self._history = CommittedHistory(self._storage, self.quorum_log)  # Detects a leader that contradicts our commits.
         self._freshness = Freshness()  # For how long this node's metadata has been up to date.
         # The bound port of each listener, and the host under which this node was last a voter.
@@ -648,6 +649,8 @@ class RaftDriver(Requests):
             except UnsupportedQuorum as error:
                 self._leave_quorum(str(error))
 
+        if isinstance(request, Fetch) and request.max_wait_ms and self.is_idle():
+            request = replace(request, max_wait_ms=self.settings.timing.idle_fetch_wait_ms)
         self.peers.ask(peer, self.wire.request(peer, request), self.settings.request_timeout_ms, done)
 
     def _parse_response(self, peer: int, outcome: Outcome) -> AnyResponse | None:

@@ -5,7 +5,7 @@ replicating partitions. Work that is only safe while an ISR is complete, such as
 check here before it trusts that ISR.
 """
 
-# Metadata that the quorum has not confirmed for this long is stale. An idle follower gets a confirmation twice a second.
+# Metadata that the quorum has not confirmed for this long is stale. An idle follower gets a confirmation with each fetch.
 STALE_AFTER_MS = 2000
 
 

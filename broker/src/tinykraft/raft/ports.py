@@ -50,3 +50,8 @@ class Timing:
     def begin_epoch_ms(self) -> int:
         """How long a voter may go without fetching before the leader sends it BeginEpoch again."""
         return self.fetch_timeout_ms // 2
+
+    @property
+    def idle_fetch_wait_ms(self) -> int:
+        """The wait of an idle node's fetch. It stays below `begin_epoch_ms`, and two such waits below `STALE_AFTER_MS`."""
+        return self.fetch_wait_ms * 3 // 2

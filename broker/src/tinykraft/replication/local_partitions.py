@@ -245,13 +245,15 @@ class LocalPartitions:
         elsewhere = known is not None and index in known.partitions
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER if elsewhere else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
-    def checkpoint_high_watermarks(self) -> None:
+    def checkpoint_high_watermarks(self, *, only_if_changed: bool = False) -> None:
         """Write the high watermarks to disk. Partitions that failed to open keep their entries, and are retried now."""
         refused = self._hosting.refused
         if refused and not self._stopped:
             self._open_later(refused)
         kept = {key: self._logs.high_watermarks[key] for key in refused if key in self._logs.high_watermarks}
-        self._logs.write_high_watermarks(kept | {key: partition.high_watermark for key, partition in self.partitions.items()})
+        offsets = kept | {key: partition.high_watermark for key, partition in self.partitions.items()}
+        if not only_if_changed or offsets != self._logs.high_watermarks:
+            self._logs.write_high_watermarks(offsets)
 
 
 def dynamic_broker_settings(image: MetadataImage, node_id: int) -> Mapping[str, str]:

@@ -49,7 +49,14 @@ class Lull:
         wait_ms = self.wait_ms(asked_ms)
         if self.is_on and wait_ms > SHORT_WAIT_MS:
             self._waiting[finish] = None
-        return wait_ms
+        return self.aligned_ms(wait_ms)
+
+    def aligned_ms(self, wait_ms: int) -> int:
+        """In a lull, shorten a long wait to end at a multiple of its length, so that one wake-up serves all idle clients."""
+        if wait_ms <= SHORT_WAIT_MS or not self.is_quiet:
+            return wait_ms
+        left_ms = wait_ms - self._clock.monotonic_ms() % wait_ms
+        return left_ms if left_ms > SHORT_WAIT_MS else wait_ms
 
     def leave(self, finish: Callable[[], None]) -> None:
         self._waiting.pop(finish, None)

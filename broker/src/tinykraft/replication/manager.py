@@ -357,7 +357,7 @@ class ReplicaManager:
     # Periodic maintenance.
 
     def checkpoint_high_watermarks(self) -> None:
-        self._local.checkpoint_high_watermarks()
+        self._local.checkpoint_high_watermarks(only_if_changed=self.lull.is_quiet)
 
     def apply_retention(self) -> None:
         self._logs.apply_retention(self.high_watermark_of, self._log_start_moved)

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from tinykraft.clock.port import Clock
+from tinykraft.clock.port import Clock, next_tick_ms
 from tinykraft.config import BrokerConfig
 from tinykraft.metrics import RequestMetrics
 from tinykraft.network.port import Listener, Network
@@ -135,4 +135,4 @@ class Acceptor:
             elif now - connection.last_active_ms > self.config.connections_max_idle_ms:
                 connection.abort(f"client was idle for connections.max.idle.ms={self.config.connections_max_idle_ms}")
         if self.listeners:
-            self.clock.call_at(now + SWEEP_MS, self._sweep)
+            self.clock.call_at(next_tick_ms(self.clock, SWEEP_MS), self._sweep)
