@@ -45,6 +45,8 @@ x-service-environment: &service-environment
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
   # For the commands that pages show: where this machine reaches the brokers.
   BOARD_COMPOSE_BROKERS: 127.0.0.1:${BROKER_PORT:-9092},127.0.0.1:${BROKER_2_PORT:-9093},127.0.0.1:${BROKER_3_PORT:-9094}
+  # With our own brokers, idle consumers use long polls.
+  BOARD_COMPOSE_BROKER_IMAGE: ${BROKER_IMAGE:-board/broker}
   # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
   BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
   BOARD_CONSOLE: ${BOARD_CONSOLE:-}
@@ -267,7 +269,7 @@ services:
     build: { context: ., target: valkey, tags: ["board/valkey:0.15.0"] }
     image: board/valkey
     restart: unless-stopped
-    command: [valkey-server, /secrets/valkey.conf, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --protected-mode, "no"]
+    command: [valkey-server, /secrets/valkey.conf, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --hz, "2", --protected-mode, "no"]
     environment: { BOARD_SECURE: "${BOARD_SECURE:-}" }
     volumes: [valkey:/data, valkey-secrets:/secrets:ro]
     depends_on: *secrets

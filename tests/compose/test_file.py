@@ -61,6 +61,13 @@ def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monk
     # Keys that start with x- are templates for the services.
     for found in (before, after):
         del found["x-broker"]
+    # The services are told the image, because only our brokers end long polls early.
+    for found, image in ((before, "board/broker"), (after, "apache/kafka:4.3.1")):
+        for environment in (
+            found["x-service-environment"],
+            *(service.get("environment", {}) for service in found["services"].values()),
+        ):
+            assert environment.pop("BOARD_COMPOSE_BROKER_IMAGE", image) == image
     assert after == before
 
 

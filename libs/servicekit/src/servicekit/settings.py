@@ -86,7 +86,9 @@ INBOX_NEEDS_ALL_TOPICS = True
 # The outbox keeps each key in its partition by a recorded history of partition counts. It refuses a topic with more partitions
 # than recorded: only the board's setup adds partitions, so that history must have been lost.
 OUTBOX_NEEDS_PARTITION_HISTORY = True
-KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", 500, smallest=1, largest=30_000)
+# Under Compose our own brokers run with `--short-waits`, so a long wait delays nothing (ADR 0060).
+_FETCH_WAIT_MS = 4000 if environment.text("BOARD_COMPOSE_BROKER_IMAGE", "none") == "board/broker" else 500
+KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", _FETCH_WAIT_MS, smallest=1, largest=30_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 
 # For a read model in Valkey: the dotted name of a function that returns its `DocumentProjection`, and its consumer group.
