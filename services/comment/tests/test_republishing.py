@@ -8,6 +8,8 @@ the comments that only the log had. A `Thread` row has an article's comment coun
 its comments.
 """
 
+from contextlib import closing
+
 import pytest
 from comment import moderation, services
 from comment.models import Thread
@@ -16,6 +18,8 @@ from servicekit.consuming.redundant import header_of
 from servicekit.envelope import decode, format_time
 from servicekit.rest.identity import Caller
 from servicekit.upkeep.republishing import bulk, run
+from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.tables import configured_publisher
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
@@ -92,3 +96,16 @@ def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
     # Article 8 had no unsent event, so its events did bypass the outbox. Only the comment's event has a text.
     copies = [decode(message.value()) for _, message in stores._read()[1] if header_of(message)]
     assert [event.data.get("content") for event in copies if event.subject == "8"] == [None, None, "elsewhere"]
+
+
+def test_a_closed_examiner_needs_a_consumer_only_when_the_log_has_changed(stores: Stores) -> None:
+    write(7, "first")
+    stores.send()
+    with closing(Examiner(configured_publisher())) as examiner:
+        assert examiner.examine()
+        examiner.close()
+        assert examiner.examine() and examiner._reader is None
+        write(7, "second")
+        stores.send()
+        assert examiner.examine() and examiner._reader is not None
+        assert sum(map(len, examiner.ranges.values())) == 2

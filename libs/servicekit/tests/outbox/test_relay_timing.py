@@ -81,8 +81,8 @@ def test_the_producer_is_idempotent_and_partitions_as_javas_does(monkeypatch: py
     assert (config["client.id"], config["reconnect.backoff.max.ms"]) == ("sample_service-relay", 1000)
 
 
-# After 10 s without work, the poll interval grows from 0.5 s to 2 s.
-@pytest.mark.parametrize(("is_reliable", "waits"), [(True, [0.5] * 21 + [2, 2]), (False, [0.5] * 28)])
+# After 10 s without work, the poll interval grows from 0.5 s to 4 s.
+@pytest.mark.parametrize(("is_reliable", "waits"), [(True, [0.5] * 21 + [4]), (False, [0.5] * 28)])
 def test_an_idle_relay_polls_less_often_only_if_it_would_be_woken(clock: Clock, is_reliable: bool, waits: list[float]) -> None:
     clock.stops_at, clock.is_reliable = 114, is_reliable
     Relay(FakeBroker().make_producer).run(clock)

@@ -90,9 +90,9 @@ class Projection(Protocol):
 
 def read(consumer: Consumer, timeout_seconds: float) -> list[Message]:
     """Return up to BATCH messages as soon as one is available, or an empty list after the timeout."""
-    first = consumer.poll(timeout_seconds)
-    # With a timeout, consume() would wait for a full batch. So poll() waits for the first message, and consume() adds the rest.
-    return [first, *consumer.consume(BATCH - 1, timeout=0)] if first is not None else []
+    # With a timeout, consume() waits for a full batch, so it first asks for one message. poll() would wake five times a second.
+    first = consumer.consume(1, timeout_seconds)
+    return [*first, *consumer.consume(BATCH - 1, timeout=0)] if first else []
 
 
 def _partition_of(message: Message) -> Partition:

@@ -13,6 +13,8 @@ from servicekit.runtime import kafka_config
 from servicekit.runtime.project import kafka_options
 
 TIMEOUT_SECONDS = 3.0
+# librdkafka's default. Each query asks for the metadata that it needs, and a client that a broker keeps waiting is replaced.
+METADATA_REFRESH_MS = 300_000
 
 
 @dataclass(frozen=True)
@@ -53,6 +55,7 @@ class Topics:
         self._admin = RenewedAdminClient(
             {
                 "bootstrap.servers": bootstrap_servers,
+                "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
                 **kafka_options(),
                 "client.id": client_id,
                 "reconnect.backoff.max.ms": 1000,
@@ -87,6 +90,13 @@ class Topics:
     def offsets(self, topic: str, number: int) -> range:
         """Return a partition's range of offsets. Raises KafkaException if the request fails."""
         return range(self.start(topic, number), self._offset(topic, number, OffsetSpec.latest()))
+
+    def committed_ranges(self, partitions: Collection[tuple[str, int]]) -> dict[tuple[str, int], range]:
+        """Return the offsets that a read_committed consumer can read. Raises KafkaException if a request fails."""
+        with self._admin.use() as admin:
+            starts = list_offsets(admin, partitions, OffsetSpec.earliest())
+            ends = list_offsets(admin, partitions, OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)
+        return {partition: range(starts[partition], ends[partition]) for partition in partitions}
 
     def start(self, topic: str, number: int) -> int:
         """Return a partition's log start offset. Raises KafkaException if the request fails."""

@@ -36,7 +36,7 @@ from servicekit.db.pruning import Pruning
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, position_table, refusals, tasks
 from servicekit.outbox.delivery import Delivery
-from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
+from servicekit.outbox.lease import LEASE_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.partitioning import HistoryMissing, Partitioner
 from servicekit.outbox.task_sender import TaskSender
@@ -48,8 +48,8 @@ from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# If writers can wake it through Valkey, a relay that has been idle for IDLE_AFTER_SECONDS polls only when it renews its lease.
-IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
+# If writers can wake it through Valkey, a relay that has been idle for IDLE_AFTER_SECONDS polls only to renew its lease in time.
+IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, LEASE_MS / 2 / 1000
 # How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0

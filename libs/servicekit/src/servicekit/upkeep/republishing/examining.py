@@ -43,14 +43,23 @@ class Examiner:
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher  # this service's topics and its `source` name in events
         self._topics = Topics(bootstrap_servers(), f"{service_name()}-log-watch")
-        self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
+        self._reader: Consumer | None = None
         # Each partition's end offset and `sent` when `_check_last_event` last passed. While both are the same, it is skipped.
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         self.topic_ids: dict[Partition, str] = {}  # The id of each partition's topic at the last examination.
         self.ranges: dict[Partition, range] = {}  # The range of each partition's offsets at the last examination.
 
+    @property
+    def _consumer(self) -> Consumer:
+        if self._reader is None:
+            self._reader = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
+        return self._reader
+
     def close(self) -> None:
-        self._consumer.close()
+        """Close the consumer, whose threads wake every second. A later examination makes a new one if the log has changed."""
+        if self._reader is not None:
+            self._reader.close()
+            self._reader = None
 
     def examine(self, seconds: float | None = None) -> bool:
         """Check the log and record any fault. Return False if `seconds` did not suffice; the next call then continues.
@@ -99,6 +108,8 @@ class Examiner:
         if missing := sorted(set(self._publisher.topics) - topics.keys()):
             raise TopicMissing(f"there is no topic {missing[0]}")
         self.topic_ids = {(name, number): topic.id for name, topic in topics.items() for number in range(topic.partitions)}
+        if self._reader is None and self.ranges and self._topics.committed_ranges(self.topic_ids) == self.ranges:
+            return self.ranges
         return {partition: self._offsets(partition) for partition in self.topic_ids}
 
     def _offsets(self, partition: Partition) -> range:
@@ -152,6 +163,8 @@ class Examiner:
             partition: range(max(offsets.start, positions[partition].examined), offsets.stop)
             for partition, offsets in ranges.items()
         }
+        if not any(new_ranges.values()):
+            return True
         next_offsets: dict[Partition, int] = {}
         is_done = True
         with closing(self._read(new_ranges)) as log_records:

@@ -58,7 +58,10 @@ class LogWatch:
                         close_old_connections()
                         previous_ranges = examiner.ranges  # the offsets that each partition had
                         if self.check(examiner):  # an unfinished examination continues without a pause
-                            self._pause(stop, is_idle=examiner.ranges == previous_ranges and self._warning is None)
+                            is_idle = examiner.ranges == previous_ranges and self._warning is None
+                            if is_idle:
+                                examiner.close()
+                            self._pause(stop, is_idle=is_idle)
             except (KafkaException, TopicMissing, Error) as error:
                 log.debug("the log was not compared with the database: %s", error)
                 stop.wait(INTERVAL_SECONDS)
