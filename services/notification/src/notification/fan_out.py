@@ -18,6 +18,7 @@ from django.db import connection, transaction
 from redis import RedisError
 from servicekit.db.plain_sql import rows
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.outbox import idling
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.periodic import Periodic
 
@@ -38,6 +39,7 @@ def start_broadcast(broadcast: Broadcast) -> None:
     """Store a broadcast, unless it has no recipients. Call this in the transaction of the event that causes it."""
     if _recipients(broadcast, limit=1, is_for_staff=False):
         broadcast.save()
+        idling.wake_after_commit()
 
 
 def readable_by_members(article_ids: Collection[int]) -> set[int]:
@@ -123,6 +125,9 @@ class FanOut(Periodic):
 
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, errors=(Unavailable,))
+
+    def wait_for_work(self, polled_at: float) -> None:
+        idling.sleep(polled_at)
 
     def run_once(self, stop: threading.Event) -> bool:
         """Advance the least advanced broadcasts by one batch each, and return whether work may be left."""

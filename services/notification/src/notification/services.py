@@ -9,6 +9,7 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.outbox.idling import wake_after_commit
 from servicekit.rest.problems import FieldConflict
 
 from notification import badges, fan_out, locking, selectors
@@ -105,6 +106,7 @@ def announce_notice(staff_id: int, article_id: int) -> None:
         # A background thread works off the Broadcast row. `after_id=0` restarts an earlier one, for members who were missed.
         if not is_done and not Broadcast.objects.filter(cause=cause).update(after_id=0, at=fields["at"]):
             Broadcast.objects.create(cause=cause, **fields)
+        wake_after_commit()
 
 
 def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:

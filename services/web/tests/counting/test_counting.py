@@ -19,6 +19,7 @@ from django.core.management.base import CommandError
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
 from redis import Redis
+from servicekit.outbox import idling
 from servicekit.outbox.models import OutboxEvent
 from servicekit.runtime import crash_points
 from waiting import wait_until
@@ -64,6 +65,16 @@ def test_reader_counts_once_per_article_within_the_window(client: Redis, counter
     assert counts() == {ARTICLE: (3, 2), 5: (1, 1)}
     assert published()[-1] == {"article_id": str(ARTICLE), "view_count": 3, "view_version": 2}
     assert 0 < client.ttl(f"board_web:seen:{ARTICLE}:a") <= valkey.SEEN_SECONDS
+
+
+def test_the_first_view_of_a_batch_wakes_the_worker(client: Redis) -> None:
+    with client.pubsub() as wakeups:
+        wakeups.subscribe(idling.channel())
+        assert wakeups.get_message(timeout=30)["type"] == "subscribe"
+        for reader in ("a", "b"):
+            valkey.see(client, ARTICLE, reader)
+        client.publish(idling.channel(), "end")
+        assert [wakeups.get_message(timeout=30)["data"] for _ in range(2)] == ["", "end"]
 
 
 def test_new_view_count_is_published_to_open_pages(client: Redis, counter: writing.ViewCounter) -> None:

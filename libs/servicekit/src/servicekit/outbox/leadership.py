@@ -4,7 +4,7 @@ The relay sends the outbox to Kafka, and its lease, a database row, doubles as l
 replica does the work, and a run may outlast the lease. So the work must be safe to run twice.
 """
 
-from servicekit.outbox import lease
+from servicekit.outbox import idling, lease
 from servicekit.runtime.periodic import Periodic
 
 
@@ -17,3 +17,11 @@ class LeaderPeriodic(Periodic):
     def is_standby(self) -> bool:
         self.has_handed_over = lease.is_held_elsewhere()
         return self.has_handed_over
+
+    def needs_polling(self) -> bool:
+        """Return whether work can become due without a wake-up. If not, the leader sleeps while it is idle (see `idling`)."""
+        return True
+
+    def wait_for_work(self, polled_at: float) -> None:
+        if not self.has_handed_over and not self.needs_polling():
+            idling.sleep(polled_at)

@@ -36,17 +36,19 @@ class _Waker:
         self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)
         self._lock = threading.Lock()
 
-    def wake(self) -> None:
+    def wake(self, channel: str | None = None) -> bool:
         url = valkey_url()
         if not url or self._breaker.is_open():
-            return
+            return False
         try:
             with self._lock:
                 self._client = self._client or valkey_client(url, TIMEOUT_SECONDS)
-            self._client.publish(_channel(), b"")
+            self._client.publish(channel or _channel(), b"")
         except RedisError as error:
             self._breaker.record_failure()
             log.warning("failed to wake the relay, it polls instead: %s", error)
+            return False
+        return True
 
 
 _waker = _Waker()
@@ -57,10 +59,16 @@ def wake_relay() -> None:
     _waker.wake()
 
 
-class WakeupListener:
-    """The relay's subscription to the wake-ups that `wake_relay` publishes."""
+def publish_wakeup(channel: str) -> bool:
+    """Wake the listeners of this channel, and return whether Valkey has taken the message. An error is logged, and not raised."""
+    return _waker.wake(channel)
 
-    def __init__(self) -> None:
+
+class WakeupListener:
+    """A subscription to the wake-ups of a channel, by default those that `wake_relay` publishes."""
+
+    def __init__(self, channel: str | None = None) -> None:
+        self._channel = channel
         self._subscription: PubSub | None = None
         self._subscribed_at = math.inf
 
@@ -69,22 +77,22 @@ class WakeupListener:
         """Whether the relay can count on wake-ups: the subscription has outlasted any open circuit breaker of the writers."""
         return time.monotonic() - self._subscribed_at > 2 * QUIET_SECONDS
 
-    def wait(self, seconds: float) -> None:
-        """Wait up to `seconds` for a wake-up. Without Valkey this only sleeps."""
+    def wait(self, seconds: float) -> bool:
+        """Wait up to `seconds` for a wake-up, and return whether one has come. Without Valkey this only sleeps."""
         url = valkey_url()
         if not url:
             time.sleep(seconds)
-            return
+            return False
         started = time.monotonic()
         try:
             if self._subscription is None:
                 self._subscription = valkey_client(url, TIMEOUT_SECONDS).pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
-                self._subscription.subscribe(_channel())
+                self._subscription.subscribe(self._channel or _channel())
                 self._subscribed_at = started
             while (left := seconds - (time.monotonic() - started)) > 0:
                 if self._subscription.get_message(timeout=left) is not None:
                     self._drain()
-                    return
+                    return True
             check_subscription(self._subscription)
         except RedisError:
             was_reliable = self.is_reliable
@@ -92,6 +100,7 @@ class WakeupListener:
             # The caller chose a long wait if the subscription was reliable. Then return at once, so that it polls more often.
             if not was_reliable:
                 time.sleep(max(0.0, seconds - (time.monotonic() - started)))
+        return False
 
     def _drain(self) -> None:
         """Drop pending wake-ups: one read of the outbox covers all of them."""

@@ -2,6 +2,7 @@
 
 import logging
 import threading
+import time
 from abc import ABC, abstractmethod
 
 from django.db import Error, connections
@@ -43,9 +44,17 @@ class Periodic(ABC):
         """Return whether another replica does this work at present. By default, every replica does it."""
         return False
 
+    def wait_for_work(self, polled_at: float) -> None:  # noqa: B027 - overriding it is optional
+        """Extend the pause after a call that began at this monotonic time, and has left no work. By default this does nothing."""
+
     def run(self, stop: threading.Event) -> None:
-        pause_seconds = self._initial_delay_seconds
+        pause_seconds, polled_at = self._initial_delay_seconds, None
         while not stop.wait(pause_seconds):
+            if pause_seconds and polled_at is not None:
+                self.wait_for_work(polled_at)
+                if stop.is_set():
+                    return
+            polled_at = time.monotonic()
             try:
                 if self.is_standby():
                     pause_seconds = STANDBY_SECONDS
@@ -55,6 +64,6 @@ class Periodic(ABC):
                 self.on_error(error)
                 # A connection may be broken. Django opens a new one at the next query.
                 connections.close_all()
-                pause_seconds = self._interval_seconds
+                pause_seconds, polled_at = self._interval_seconds, None
             if pause_seconds >= LONG_PAUSE_SECONDS:
                 connections.close_all()

@@ -15,7 +15,7 @@ import uvloop
 from django.conf import settings
 from django.db import Error
 from redis import Redis, RedisError
-from servicekit.outbox import lease
+from servicekit.outbox import idling, lease
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 
@@ -81,6 +81,8 @@ class Sampler:
     async def _idle(self, watch: Watch) -> bool:
         """Publish which brokers are up if that is due, and wait. Return whether a console page wants a snapshot."""
         self._stored_ms = 0  # Makes `_sample` store its next snapshot even if nothing has changed.
+        now = time.monotonic()
+        idling.sleep(now, self._asked_at + UNSEEN_SECONDS - now)  # Any open page keeps the worker awake.
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers=None)  # Ends early if a console page wakes it.
         self._asked_at = time.monotonic()

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from redis import Redis
+from servicekit.outbox import idling
 from servicekit.runtime.valkey import client_for
 
 from board_web.live import presence
@@ -52,6 +53,7 @@ def newest(client: Redis) -> Stored | None:
         with client.pipeline(transaction=False) as pipe:
             pipe.lpush(_WAKE_UP, "")  # The sampler blocks on this list in `sleep`. One element is enough to wake it.
             pipe.ltrim(_WAKE_UP, 0, 0)
+            pipe.publish(idling.channel(), "")  # In an idle worker it does not even wait there.
             pipe.execute()
         last_id = entries[0][0] if entries else "0"  # An entry is (id, fields).
         response: Any = client.xread({_SNAPSHOTS: last_id}, count=1, block=WAIT_MS)  # [(stream, entries)], or empty on timeout.

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from django.conf import settings
 from redis import Redis
+from servicekit.outbox import idling
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
@@ -19,14 +20,15 @@ SEEN_SECONDS = 600  # A reader who returns within this time is not counted again
 BATCH_ARTICLES = 500
 
 # A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON.
-# KEYS: the reader's marker, _NEW, _FULL. ARGV: the marker's lifetime, the post id, an id for a new batch, the batch size.
+# KEYS: the reader's marker, _NEW, _FULL. ARGV: the marker's lifetime, the post id, an id for a new batch, the batch size,
+# the channel that wakes the worker.
 _SEE = """
 if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
 if redis.call('HLEN', KEYS[2]) > tonumber(ARGV[4]) and redis.call('HEXISTS', KEYS[2], ARGV[2]) == 0 then
   redis.call('RPUSH', KEYS[3], cjson.encode(redis.call('HGETALL', KEYS[2])))
   redis.call('DEL', KEYS[2])
 end
-redis.call('HSETNX', KEYS[2], 'id', ARGV[3])
+if redis.call('HSETNX', KEYS[2], 'id', ARGV[3]) == 1 then redis.call('PUBLISH', ARGV[5], '') end
 redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
 """
 # Unless _BATCH exists, moves the oldest full batch there, or else _NEW. Returns _BATCH.
@@ -69,7 +71,9 @@ def connect() -> Redis:
 def see(client: Redis, article_id: int, reader: str) -> None:
     """Count a view, unless this reader was counted within SEEN_SECONDS."""
     keys = (f"board_web:seen:{article_id}:{reader}", _NEW, _FULL)
-    client.eval(_SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES))
+    client.eval(
+        _SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES), idling.channel()
+    )
 
 
 def take(client: Redis) -> Batch | None:

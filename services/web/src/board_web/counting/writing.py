@@ -6,10 +6,12 @@ again, and one that is killed afterwards also finds the marker. Either way, each
 
 import logging
 import threading
+import time
 from datetime import timedelta
 
 from django.db import DatabaseError, IntegrityError, close_old_connections, connection
 from redis import RedisError
+from servicekit.outbox import idling
 from servicekit.outbox.publishing import now, publish, unit_of_work
 
 from board_web.counting import events, valkey
@@ -33,6 +35,7 @@ class ViewCounter:
 
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
+            polled_at = time.monotonic()
             try:
                 while not stop.is_set() and self.write_batch():
                     pass
@@ -42,7 +45,8 @@ class ViewCounter:
                     log.warning("views wait: %s", error)
                 self._problem = str(error)
             close_old_connections()
-            stop.wait(INTERVAL_SECONDS)
+            if not stop.wait(INTERVAL_SECONDS) and self._problem is None:
+                idling.sleep(polled_at)  # The first view of a batch wakes the worker.
         connection.close()
 
     def problem(self) -> str | None:
@@ -63,18 +67,18 @@ def write(batch: valkey.Batch) -> dict[int, int]:
     """Add a batch to the counts, idempotently. Return the new totals, or nothing if it was already written."""
     if CountedBatch.objects.filter(id=batch.id).exists():
         return {}
-    time = now()
+    counted_at = now()
     try:
         with unit_of_work():
-            CountedBatch.objects.create(id=batch.id, counted_at=time)
-            CountedBatch.objects.filter(counted_at__lt=time - BATCH_RETENTION).delete()
+            CountedBatch.objects.create(id=batch.id, counted_at=counted_at)
+            CountedBatch.objects.filter(counted_at__lt=counted_at - BATCH_RETENTION).delete()
             Views.objects.bulk_create([Views(article_id=article_id) for article_id in batch.views], ignore_conflicts=True)
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:
-                views.change(views.view_count + batch.views[views.article_id], time)
+                views.change(views.view_count + batch.views[views.article_id], counted_at)
             Views.objects.bulk_update(changed, COUNTS)
             for views in changed:
-                publish(events.viewed(views), time=time)
+                publish(events.viewed(views), time=counted_at)
     except IntegrityError:
         log.info("another worker has written batch %s", batch.id)
         return {}

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from django.conf import settings
 from redis.exceptions import RedisError
+from servicekit.outbox import idling
 from servicekit.runtime.valkey_async import client_for
 
 from board_web.live.feed import Feed
@@ -28,6 +29,7 @@ class Presence:
                 # The feed already logs that Valkey is down.
                 with suppress(RedisError, OSError):
                     await client.set(KEY, "", ex=TTL_SECONDS)
+                    await client.publish(idling.channel(), "")  # Keeps the worker awake.
                 await asyncio.sleep(RENEW_SECONDS)
 
     def end(self) -> None:

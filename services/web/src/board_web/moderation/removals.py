@@ -91,9 +91,14 @@ class Remover(LeaderPeriodic):
 
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS)
+        self._has_jobs = False
+
+    def needs_polling(self) -> bool:
+        return self._has_jobs
 
     def run_once(self, stop: threading.Event) -> bool:
-        return bool(plain_sql.rows(_ANY_UNFINISHED)) and resume_all()  # The plain SQL keeps idle checks cheap.
+        self._has_jobs = bool(plain_sql.rows(_ANY_UNFINISHED))  # The plain SQL keeps idle checks cheap.
+        return self._has_jobs and resume_all()
 
 
 def make_remover() -> Remover:

@@ -13,6 +13,7 @@ from django.db import transaction
 from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
+from servicekit.outbox.idling import wake_after_commit
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 
 from board_web.accounts.limits import TooMany
@@ -192,7 +193,9 @@ def close_without_copy(writer: User) -> None:
 
 
 def _close(condition: Q) -> int:
-    return _open().filter(condition).update(is_open=False, note="", closed_at=timezone.now())
+    count = _open().filter(condition).update(is_open=False, note="", closed_at=timezone.now())
+    wake_after_commit()  # The worker withdraws the staff's notifications about these reports.
+    return count
 
 
 def _open() -> QuerySet[Report]:

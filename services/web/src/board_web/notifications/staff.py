@@ -33,6 +33,9 @@ class StaffSync(LeaderPeriodic):
         self._sent: Json = {"user_ids": [], "reports": [], "applicants": []}
         self._repeat_at = time.monotonic() + REPEAT_SECONDS
 
+    def needs_polling(self) -> bool:
+        return False  # Saving a user or a report wakes the worker, and so does closing a report.
+
     def run_once(self, stop: threading.Event) -> None:
         staff = User.objects.filter(is_staff=True).order_by("id").values_list("id", flat=True)[:STAFF_MAX]
         reports = Report.objects.filter(is_open=True).order_by("-id").values_list("id", "created_at")[:REPORTS_MAX]

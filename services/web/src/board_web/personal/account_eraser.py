@@ -34,6 +34,7 @@ log = logging.getLogger(__name__)
 POLL_SECONDS = 1.0
 PAUSE = timedelta(seconds=5)  # The pause after a failure, and between the first two rounds.
 WARN_AFTER = timedelta(minutes=10)  # If the first round has not succeeded after this time, the operator is warned.
+_ANY_ROUND_LEFT = f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"  # noqa: S608 - a model's table
 
 
 class AccountEraser(LeaderPeriodic):
@@ -45,10 +46,14 @@ class AccountEraser(LeaderPeriodic):
         super().__init__(POLL_SECONDS)
         # Maps the id of each user whose round fails to the warning for the operator, or None if it is too early for one.
         self._failing: dict[int, str | None] = {}
+        self._has_rounds_left = False
+
+    def needs_polling(self) -> bool:
+        return self._has_rounds_left
 
     def run_once(self, stop: threading.Event) -> None:
-        # This runs every second and rarely has work, so a cheap raw query comes first.
-        if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):  # noqa: S608 - a model's table
+        self._has_rounds_left = bool(plain_sql.rows(_ANY_ROUND_LEFT))  # There is rarely work, so a cheap raw query comes first.
+        if self._has_rounds_left:
             self.erase_due(stop)
 
     def erase_due(self, stop: threading.Event) -> None:

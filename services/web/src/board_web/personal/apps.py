@@ -1,6 +1,8 @@
 """Django app configuration of personal data and mail, with its worker components, maintenance hooks and signal handlers."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_save
+from servicekit.outbox.idling import wake_after_commit
 
 
 class PersonalConfig(AppConfig):
@@ -10,6 +12,7 @@ class PersonalConfig(AppConfig):
         "board_web.personal.account_eraser.make_account_eraser",
         "board_web.personal.retry_sweeper.make_retry_sweeper",
         "board_web.personal.mail_collector.make_mail_collector",
+        "servicekit.outbox.idling.make_listener",  # Lets the polling jobs of all apps sleep while there is no work.
         "servicekit.outbox.task_runner.make_task_runner",
     )
     after_purge = ("board_web.personal.export_files.erase",)  # Called when deleted texts are erased from disk.
@@ -22,3 +25,5 @@ class PersonalConfig(AppConfig):
 
         standing.applied.connect(approval_mail.note_language)
         standing.approved.connect(approval_mail.begin)
+        for model in ("accounts.Departure", "personal.MailServer"):
+            post_save.connect(wake_after_commit, sender=model)

@@ -32,9 +32,14 @@ class MailCollector(LeaderPeriodic):
         # Old items are deleted only after AGE_MAX, when their notifications are too old to be mailed again.
         self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at"})
         self._problem: str | None = None
+        self._has_server = False
 
     def is_standby(self) -> bool:
-        return smtp.load() is None or super().is_standby()
+        self._has_server = smtp.load() is not None
+        return not self._has_server or super().is_standby()
+
+    def needs_polling(self) -> bool:
+        return self._has_server
 
     def warning(self) -> str | None:
         return None if self.has_handed_over else self._problem  # After a handover, another process is the leader.
