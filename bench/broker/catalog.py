@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from bench.broker import (
     consumer_groups,
+    encoded_requests,
     failover,
     flushing,
     large_requests,
@@ -27,7 +28,8 @@ from bench.broker import (
 from bench.broker import measurements as measure
 from bench.broker.sides import LARGE_TOPIC, Side
 from bench.harness import network
-from bench.harness.brokers import Broker, CustomCluster, OurBroker, installed_wheel
+from bench.harness.brokers import Broker, CustomCluster, OurBroker, SecuredCluster, installed_wheel
+from bench.harness.memory import resident_free_memory
 from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, SHAPES, Figures, Setup
 
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
@@ -37,6 +39,8 @@ SECURE_ROUND, SHARED_ROUND = 0.5, 0.5
 # The data that is reassigned without and with a throttle, as multiples of --megabytes.
 MOVED, THROTTLED = 5, 0.5
 FEW_ROUNDS = 3
+# The memory of one producer with a full queue, and some to spare.
+CLIENT_BYTES = 500_000_000
 
 
 # One function for each measurement; `number` is the round, and each round has its own topics.
@@ -57,7 +61,8 @@ def start_wheel(side: Side, number: int) -> Figures:
 
 def throughput(side: Side, number: int) -> Figures:
     broker, topic = side.warm(), f"kilobyte-{number}"
-    figures = measure.produce(broker, topic, 1000, side.total_bytes)
+    with resident_free_memory(side.total_bytes * broker.replication_factor + CLIENT_BYTES):
+        figures = measure.produce(broker, topic, 1000, side.total_bytes)
     if side.name != FLOOR:
         figures |= measure.consume(broker, topic, side.total_bytes // 1000, 1000)
     measure.delete_topic(broker, topic)
@@ -70,6 +75,15 @@ def group_joins(side: Side, number: int) -> Figures:
 
 def small_records(side: Side, number: int) -> Figures:
     return measure.produce(side.warm(), f"hundred-{number}", 100, side.total_bytes // 4)
+
+
+def encoded(side: Side, number: int) -> Figures:
+    figures: Figures = {}
+    for record_bytes in (1000, 100):
+        broker = side.warm()
+        with resident_free_memory(side.total_bytes + CLIENT_BYTES):
+            figures |= encoded_requests.produce(broker, f"encoded-{number}-{record_bytes}", record_bytes, side.total_bytes)
+    return figures
 
 
 def single_records(side: Side, number: int) -> Figures:
@@ -216,10 +230,15 @@ def secured(side: Side, number: int) -> Figures:
     broker = side.secured()
     figures = secure.throughput(broker, number, int(side.total_bytes * SECURE_ROUND))
     if side.options.brokers == 1:
-        figures |= secure.cost_of_acls(broker, number) | secure.logins(broker, number)
+        figures |= secure.logins(broker, number)
         # Only in the first round, because later rounds would reuse the memory that it has freed.
         figures |= secure.stalled_readers(broker) if number == 0 else {}
     return figures
+
+
+def acls(side: Side, number: int) -> Figures:
+    with SecuredCluster(side.name, 1) as broker, SecuredCluster(side.name, 1) as control:
+        return secure.cost_of_acls(broker, control)
 
 
 def stored_data(side: Side, number: int) -> Figures:
@@ -247,6 +266,11 @@ def once(options: argparse.Namespace, side: str) -> int:
 def few_rounds(options: argparse.Namespace, side: str) -> int:
     """Run Apache Kafka only once, for figures that have an absolute bound and no ratio."""
     return min(options.rounds, FEW_ROUNDS) if side == OURS else 1
+
+
+def ours_every_round(options: argparse.Namespace, side: str) -> int:
+    """Skip Apache Kafka, for figures whose bound is absolute."""
+    return every_round(options, side) if side == OURS else 0
 
 
 def ours_few_rounds(options: argparse.Namespace, side: str) -> int:
@@ -293,6 +317,7 @@ MEASUREMENTS = {
     "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
     "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
+    "encoded-requests": Measurement(encoded, setups=(1,), has_warm_up_round=True),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
@@ -321,6 +346,7 @@ MEASUREMENTS = {
     "plan": Measurement(plan, ours_few_rounds, (3,), has_own_brokers=True),
     "kill-in-shapes": Measurement(kill_in_shapes, few_rounds, (3,), has_own_brokers=True),
     "cut-off": Measurement(cut_off, once, (3,), has_own_brokers=True, only_waits=True),
+    "acls": Measurement(acls, ours_every_round, (1,), has_own_brokers=True),
     # It comes last, because it leaves its secured brokers running.
     "secure": Measurement(secured, has_own_brokers=True, has_warm_up_round=True),
 }

@@ -94,9 +94,13 @@ def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> 
     seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
     if left or failures:
         raise RuntimeError(f"{broker.name}: {left} records left, {len(failures)} failed: {failures[:3]}")
-    size = "1 kB" if record_bytes == 1000 else f"{record_bytes} B"
+    size = size_name(record_bytes)
     gigabytes = count * record_bytes / 1e9
     return {f"produce {size}, MB/s": gigabytes * 1000 / seconds, f"produce {size}, CPU-s per GB": used / gigabytes}
+
+
+def size_name(record_bytes: int) -> str:
+    return "1 kB" if record_bytes == 1000 else f"{record_bytes} B"
 
 
 def send(

@@ -2,20 +2,17 @@
 
 import statistics
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 from confluent_kafka import KafkaError, Producer
-from tinykraft.cli.client.acls import delete_acls
-from tinykraft.cli.client.wire import Connection
 from tinykraft.testing.rights import acls_of
 from tinykraft_wire.client.blocking import BlockingConnection
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
 from tinykraft_wire.client.security import ClientSecurity
-from tinykraft_wire.protocol.acls import AclFilter, AclOperation
 from tinykraft_wire.protocol.messages.fetch import FetchResponse
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
-from waiting import wait_until
 
 from bench.broker import measurements as measure
 from bench.broker.readers import ASKED_BYTES, FETCH_VERSION, STALLED_READERS, SteadyWriter, large_fetch
@@ -26,7 +23,8 @@ from bench.report.table import Figures
 
 LARGE_TOPIC = "bench-warm-up"
 ACLS = 10_000
-TURNS, REQUESTS = 15, 300
+# A turn takes a few milliseconds, so that a change of the machine's speed meets both brokers.
+TURNS, REQUESTS = 300, 20
 LOGINS, LOGINS_AT_ONCE = 500, 50
 STALL_SECONDS = 3.0
 
@@ -37,7 +35,6 @@ def warm_up(broker: SecuredCluster, total_bytes: int) -> None:
     measure.consume(broker, LARGE_TOPIC, total_bytes // 2000, 1000)
     if broker.replication_factor == 1:
         logins(broker, -1)
-        _cpu_of_requests(broker, LARGE_TOPIC)
 
 
 def throughput(broker: SecuredCluster, number: int, total_bytes: int) -> Figures:
@@ -46,39 +43,41 @@ def throughput(broker: SecuredCluster, number: int, total_bytes: int) -> Figures
     return {f"SASL_SSL, {name}": value for name, value in figures.items()}
 
 
-def cost_of_acls(broker: SecuredCluster, number: int) -> Figures:
-    """Measure the extra CPU time with many ACLs, on one-record requests. The baseline is measured before and after."""
-    topic = f"bench-acls-{number}"
-    measure.create_topic(broker, topic)
+def cost_of_acls(broker: SecuredCluster, control: SecuredCluster) -> Figures:
+    """Measure the extra CPU time with many ACLs, on one-record requests. Both brokers must be new, and `control` gets no ACLs.
+
+    The machine's speed varies by more than the goal within a second, so `broker` is always measured relative to `control`. Two
+    processes are never equally fast either, so that ratio is taken before and after the ACLs are added.
+    """
+    topic = "bench-acls"
     # Of 100 users, the writer among them; half of them prefixes, and all close to the topic's name.
     users = [USER, *(f"user-{index}" for index in range(99))]
     rights = (f"write topic {topic}{index}; read topic {topic}{index}-*" for index in range(ACLS // 2))
     acls = [acl for index, right in enumerate(rights) for acl in acls_of(users[index % len(users)], right)]
-    before = _cpu_of_requests(broker, topic)
+    turns = _turns_of_requests(broker, topic), _turns_of_requests(control, topic)
+    without = _cpu_ratio(*turns)
     broker.nodes.change_acls(add=acls)
-    with_them = _cpu_of_requests(broker, topic)
-    with closing(Connection(*_address(broker), "bench", measure.TIMEOUT_SECONDS, broker.nodes.client().for_tinykraft)) as admin:
-        for operation in (AclOperation.WRITE, AclOperation.READ):
-            delete_acls(admin, [AclFilter(acls[0].resource_type, operation=operation)])
-    wait_until(lambda: broker.nodes.acls().isdisjoint(acls), "the ACLs to be gone")
-    without = (before + _cpu_of_requests(broker, topic)) / 2
-    return {f"SASL_SSL, cost of {ACLS:,} ACLs, % of a request's CPU": (with_them / without - 1) * 100}
+    return {f"SASL_SSL, cost of {ACLS:,} ACLs, % of a request's CPU": (_cpu_ratio(*turns) / without - 1) * 100}
 
 
-def _cpu_of_requests(broker: SecuredCluster, topic: str) -> float:
-    """Return the median CPU time of a series of requests. They are sent one at a time, because batching would change the cost."""
-    one_by_one = {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
-    producer = Producer(client_settings(broker) | one_by_one)
-    errors: list[KafkaError | None] = []
+def _cpu_ratio(measured: Iterator[float], control: Iterator[float]) -> float:
+    """Return the median ratio of the CPU times of alternating turns."""
+    return statistics.median(next(measured) / next(control) for _ in range(TURNS))
+
+
+def _turns_of_requests(broker: SecuredCluster, topic: str) -> Iterator[float]:
+    """Send `REQUESTS` requests for each item, and yield their CPU time. They go one at a time; batching would change the cost."""
+    measure.create_topic(broker, topic)
+    producer = Producer(client_settings(broker) | {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1})
     producer.list_topics(topic, timeout=measure.TIMEOUT_SECONDS)
-    used = []
-    for _ in range(TURNS):
+    errors: list[KafkaError | None] = []
+    while True:
+        errors.clear()
         before = cpu_seconds(broker.pids)
         left = measure.send(producer, topic, measure.SINGLE_BYTES, REQUESTS, lambda error, _: errors.append(error))
-        used.append(cpu_seconds(broker.pids) - before)
         if left or any(errors):
             raise RuntimeError(f"{broker.name}: {left} records left; the first error: {next(filter(None, errors), None)}")
-    return statistics.median(used)
+        yield cpu_seconds(broker.pids) - before
 
 
 def logins(broker: SecuredCluster, number: int) -> Figures:
