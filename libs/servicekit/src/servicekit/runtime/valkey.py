@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, cast
 from urllib.parse import unquote, urlsplit
 
-from redis import Redis, exceptions
+from redis import VERSION, Redis, exceptions
 from redis.backoff import NoBackoff
 from redis.client import PubSub
 from redis.connection import parse_url
@@ -22,6 +22,9 @@ from redis.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
 SENTINEL_SCHEMES = ("redis+sentinel://", "rediss+sentinel://")
 SENTINEL_PORT = 26379
 SENTINEL_TIMEOUT_SECONDS = 0.5
+# By default redis-py tells the server its version, which it parses from its package's metadata for each new connection. That
+# takes milliseconds, and 2 MB in each process.
+WITHOUT_DRIVER_INFO: dict[str, Any] = {"driver_info": None} if VERSION >= (8,) else {}
 # The groups are the scheme, the login, the Sentinels' addresses, the primary's name, the database number and the query.
 _SENTINEL_URL = re.compile(r"(rediss?)\+sentinel://([^/?#]*@)?([^/?#@]+)/([^/?#@]+)(/[0-9]*)?(\?[^#]*)?")
 
@@ -74,7 +77,7 @@ class _SentinelClient(Redis):
 
 def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     """Return a client that connects at its first command. `options` are redis-py's, and those in the URL take precedence."""
-    options |= {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
+    options |= WITHOUT_DRIVER_INFO | {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
         return Redis.from_url(url, **options)
     return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))

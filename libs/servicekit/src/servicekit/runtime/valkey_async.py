@@ -9,7 +9,7 @@ from redis.asyncio.client import PubSub
 from redis.asyncio.retry import Retry
 from redis.asyncio.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
 
-from servicekit.runtime.valkey import SENTINEL_SCHEMES, SentinelUrl
+from servicekit.runtime.valkey import SENTINEL_SCHEMES, WITHOUT_DRIVER_INFO, SentinelUrl
 
 
 class _SentinelClient(Redis):
@@ -23,7 +23,7 @@ class _SentinelClient(Redis):
 
 def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     """Return a client that connects at its first command. `options` are redis-py's, and those in the URL take precedence."""
-    options |= {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
+    options |= WITHOUT_DRIVER_INFO | {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
         return Redis.from_url(url, **options)
     return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))

@@ -5,6 +5,7 @@ each. Choosing the broker and retrying are left to the caller.
 """
 
 import _socket
+import mmap
 import socket
 import time
 from contextlib import closing, suppress
@@ -52,7 +53,8 @@ class BlockingConnection:
         self._request_timeout_s = request_timeout_s
         self._security = security
         self._exchange = Exchange(client_id, login=security.login, now_ms=_now_ms)
-        self._buffer = memoryview(bytearray(receive_bytes))
+        # Unlike a bytearray, an anonymous mapping takes memory only as far as responses have filled it.
+        self._buffer = memoryview(mmap.mmap(-1, receive_bytes, access=mmap.ACCESS_COPY))
         security.refresh()
         self._socket = self._connect(host, port)
         self._exchange.start(_now_ms())
