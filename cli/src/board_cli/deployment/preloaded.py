@@ -1,9 +1,16 @@
 """The modules that a fork server imports once, before it forks the services or the brokers, so that those share the memory.
 
 A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test checks that. This
-rules out the REST framework's views. The services' own code is left out, so that a restarted process has your edits.
+rules out models. The code below services/ is left out, so that a restarted process has your edits.
 """
 
+_SERVICEKIT = (
+    *("apps", "consuming.apps", "db.apps", "ids.apps", "outbox.apps", "upkeep.erasing.apps"),
+    *("consuming.comparing", "consuming.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
+    *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
+    *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
+    *("tasks.jobs", "telemetry.registry", "telemetry.tasks"),
+)
 MODULES = (
     "django.contrib.admindocs.views",  # for the REST framework
     "django.contrib.auth",
@@ -39,6 +46,14 @@ MODULES = (
     "redis",
     "urllib3",
     "waitress",
+    *("celery.app.events", "celery.contrib.django.task", "celery.worker.autoscale", "celery.worker.consumer.delayed_delivery"),
+    *("django.db.backends.dummy.base", "django.middleware.security", "django.utils.translation.reloader", "encodings.utf_8_sig"),
+    "pkgutil",  # for running manage.py
+    "servicekit.runtime.preloading:import_rest_framework",
+    "servicekit.runtime.preloading:initialize_openssl",
+    *(f"servicekit.{name}" for name in _SERVICEKIT),
+    *("board_events.catalog", "board_events.fields", "board_rules.excerpts", "board_rules.masks", "board_rules.mentions"),
+    *("board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
 )
 # For the brokers' fork server. A broker imports a handler at its first request, and each of the board's brokers needs these.
 _HANDLERS = (

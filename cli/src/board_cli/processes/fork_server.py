@@ -25,9 +25,9 @@ from typing import Any
 from board_cli.processes.parenthood import die_with_parent
 
 PROGRAM = ("-P", "-m", "board_cli.processes.fork_server")
-# `preload` hides these modules. The REST framework imports them if it can, for PostgreSQL's model fields and a test client,
-# but no service uses either, and with psycopg they take about 10 MB.
-UNUSED_EXTRAS = ("django.contrib.postgres", "requests")
+# `preload` hides these modules. Django and the REST framework import them if they can, for PostgreSQL's model fields, test
+# clients and the browsable API. No service uses those, and with psycopg they take about 14 MB.
+UNUSED_EXTRAS = ("django.contrib.postgres", "requests", "jinja2", "markdown", "pygments")
 REQUEST_BYTES_MAX = 128 * 1024
 ADOPTION_POLL_SECONDS = 0.001
 # Indexes of fields in /proc/PID/stat, counted after the program's name: the address range of the command line.
@@ -47,7 +47,10 @@ class ForkRequest:
 
 
 def preload(arguments: list[str]) -> None:
-    """Import the modules that are installed, and freeze their objects so that the garbage collector dirties no shared page."""
+    """Import the modules that are installed, and freeze their objects so that the garbage collector dirties no shared page.
+
+    An argument `MODULE:FUNCTION` also calls that function.
+    """
     gc.disable()  # A collection would leave holes in the pages, which each forked process would fill and so copy.
     if arguments[:1] == ["--settings"]:
         os.environ["DJANGO_SETTINGS_MODULE"], arguments = arguments[1], arguments[2:]
@@ -60,8 +63,11 @@ def preload(arguments: list[str]) -> None:
     hidden_modules: dict[str, Any] = {name: None for name in unused_modules if name not in sys.modules}
     sys.modules.update(hidden_modules)
     for name in filter(str.strip, arguments):  # Skips the blank argument that reserves room for `_show_as`.
+        module_name, _, function = name.partition(":")
         with contextlib.suppress(ImportError):
-            importlib.import_module(name)
+            module = importlib.import_module(module_name)
+            if function:
+                getattr(module, function)()
     for name in hidden_modules:
         del sys.modules[name]
     if threading.active_count() > 1:
@@ -115,7 +121,6 @@ def _become(request: ForkRequest, stdin: int, output: int) -> None:
     os.chdir(request.cwd)
     os.environ.clear()
     os.environ.update(request.env)
-    importlib.invalidate_caches()
     _show_as(request.command)
 
 

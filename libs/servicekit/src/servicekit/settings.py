@@ -6,7 +6,7 @@ A service's settings module begins with `from servicekit.settings import *`, and
 import secrets
 from typing import Any
 
-from servicekit.runtime import environment, public_url
+from servicekit.runtime import environment, public_url, rest_settings
 
 # The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
@@ -50,24 +50,7 @@ SERVER_HOOKS: list[str] = []  # The dotted names of functions that `manage.py we
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 
-REST_FRAMEWORK: dict[str, Any] = {
-    "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
-    "DEFAULT_PARSER_CLASSES": ["servicekit.rest.parsing.StrictJsonParser"],
-    # Responses are always JSON, so DRF must not interpret a query parameter `format`.
-    "URL_FORMAT_OVERRIDE": None,
-    "DEFAULT_AUTHENTICATION_CLASSES": ["servicekit.rest.identity.TokenAuthentication"],
-    "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticatedOrReadOnly"],
-    "UNAUTHENTICATED_USER": None,
-    "DEFAULT_SCHEMA_CLASS": "drf_spectacular.openapi.AutoSchema",
-    "EXCEPTION_HANDLER": "servicekit.rest.problems.handle",
-}
-SPECTACULAR_SETTINGS: dict[str, Any] = {
-    "VERSION": "1",
-    "SERVE_INCLUDE_SCHEMA": False,
-    # PATCH requests have their own serializers, which declare the optional fields.
-    "COMPONENT_SPLIT_PATCH": False,
-    "POSTPROCESSING_HOOKS": [f"servicekit.rest.openapi.{name}" for name in ("add_title", "require_bodies", "add_problems")],
-}
+REST_FRAMEWORK, SPECTACULAR_SETTINGS = rest_settings.REST_FRAMEWORK, rest_settings.SPECTACULAR_SETTINGS
 
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
 LOGGING: dict[str, Any] = {

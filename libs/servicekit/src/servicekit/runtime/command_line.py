@@ -11,7 +11,7 @@ from servicekit.runtime import heap
 
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
-LONG_RUNNING_COMMANDS = {"web", "worker", "jobs"}
+LONG_RUNNING_COMMANDS = {"web", "worker", "jobs", "all_in_one"}
 
 
 def _import_redis_without_opentelemetry() -> None:
@@ -38,4 +38,6 @@ def main(settings_module: str) -> None:
     _import_redis_without_opentelemetry()
     from django.core.management import execute_from_command_line  # noqa: PLC0415 - with the new threshold
 
+    if preloading := sys.modules.get("servicekit.runtime.preloading"):  # Only a fork server imports it.
+        preloading.restart_if_settings_differ()
     execute_from_command_line(sys.argv)
