@@ -118,6 +118,11 @@ def build_parser() -> argparse.ArgumentParser:
         action=argparse.BooleanOptionalAction,
         help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
     )
+    up.add_argument(
+        "--low-memory",
+        action=argparse.BooleanOptionalAction,
+        help="run each service as one process, to fit into 512 MB (default: on with less than 768 MB of memory)",
+    )
     add("down", "End the board that runs on the data directory.")
     add("status", "Show every process; exit status 0 only when everything is healthy.")
     add(

@@ -72,17 +72,18 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
     """Print the table of processes, and return whether all are healthy. Long health texts are printed below the table."""
     table = plain_table("process", "pid", "port", "state", "restarts", "health")
     healthy, details = state.phase == "ready", []
-    for process in state.processes:
-        spec = specs[process.name]
+    # In low-memory mode, a worker and the jobs keep their rows, with the pid of their service.
+    rows = [(process, spec) for process in state.processes for spec in (specs[process.name], *specs[process.name].parts)]
+    for process, spec in rows:
         health = _health(process, spec)
         if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS, NOT_READY, MAIL_WAITS)):
-            details.append(f"{process.name.removesuffix(' worker')} {health}")
+            details.append(f"{spec.name.removesuffix(' worker')} {health}")
             health = health.partition(":")[0]
         if health.startswith(NOTED):
-            details.append(f"{process.name}: {health.removeprefix(NOTED)}")
+            details.append(f"{spec.name}: {health.removeprefix(NOTED)}")
             health = "ok"
         healthy &= health == "ok"
-        name = f"{process.name} ({spec.kind})" if spec.kind else process.name
+        name = f"{spec.name} ({spec.kind})" if spec.kind else spec.name
         table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
     terminal.show(table)
     for detail in details:

@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from board_cli.clients.accounts_service import setup_link
-from board_cli.deployment import address, kafka_clients, lock, membership, uploads_record
+from board_cli.deployment import address, kafka_clients, lock, membership, memory, uploads_record
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
@@ -50,7 +50,7 @@ def run(arguments: argparse.Namespace) -> int:
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
     is_new = not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
-    layout = replace(layout, secure=is_secure)
+    layout = replace(layout, secure=is_secure, low_memory=memory.is_low(getattr(arguments, "low_memory", None)))
     terminal = Terminal()
     if arguments.detach:
         return _detach(layout, terminal, requested)
@@ -119,6 +119,8 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
     table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
     terminal.show(table)
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    if layout.low_memory:
+        terminal.say("low-memory mode: each service's server, worker and jobs are one process")
     if layout.membership.unfinished:
         terminal.say(layout.membership.unfinished)
     if layout.has_secured_brokers:
@@ -160,6 +162,7 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
     command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
     command += [] if requested is None else ["--secure" if requested else "--no-secure"]
+    command += ["--low-memory" if layout.low_memory else "--no-low-memory"]
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # Append mode, because `./board purge` truncates the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)

@@ -7,7 +7,7 @@ All ports are offsets from one port base, so that several boards can run side by
 
 import os
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import quote
 
@@ -77,6 +77,8 @@ class ProcessSpec:
     # Processes with equal `shares` get a fork server of their own, with these arguments: Django settings or modules to preload.
     shares: tuple[str, ...] = ()
     is_kafka_client: bool = False  # Whether it connects to the bootstrap servers of its environment.
+    # In low-memory mode, the worker and the jobs that run as threads of this process. Each still has its own port.
+    parts: tuple["ProcessSpec", ...] = ()
 
 
 @dataclass(frozen=True)
@@ -91,6 +93,7 @@ class Layout:
     kafka_config: str = ""  # The absolute path of the operator's client properties (BOARD_KAFKA_CONFIG); empty without any.
     # Whether Valkey and the board's own brokers require passwords (`board_cli.securing`). None: no choice was made, so off.
     secure: bool | None = None
+    low_memory: bool = False  # Whether each service's server, worker and jobs are one process (`board_cli.deployment.memory`).
 
     @property
     def has_secured_brokers(self) -> bool:
@@ -315,8 +318,14 @@ class Layout:
     def processes(self) -> list[ProcessSpec]:
         """All processes: first those that the services depend on, then the workers and the web processes."""
         brokers = [self._broker(broker_id) for broker_id in self.broker_ids]
+        if self.low_memory:
+            return [*brokers, self._valkey(), *map(self._all_in_one, SERVICES.values())]
         services = [spec for service in SERVICES.values() for spec in self._service(service)]
         return [*brokers, self._valkey(), *services, *(self._jobs(service) for service in SERVICES.values() if service.jobs)]
+
+    def process_of(self, name: str) -> str:
+        """Return the name of the process that does the work of `name`, such as `popular` for its worker in low-memory mode."""
+        return next((spec.name for spec in self.processes() if any(part.name == name for part in spec.parts)), name)
 
     def drill(self, name: str, replicas: int, lock_descriptor: int) -> ProcessSpec:
         """Describe a drill that a web page has requested. It gets the environment of the shell of `./board up`."""
@@ -418,3 +427,12 @@ class Layout:
         """Describe the process that runs Celery's worker and beat."""
         port = self.jobs_port(service)
         return self.manage_process(service, f"{service.name} jobs", "jobs", "--health-port", str(port), stage=2, port=port)
+
+    def _all_in_one(self, service: Service) -> ProcessSpec:
+        """Describe the one process of a service in low-memory mode."""
+        worker, web = self._service(service)
+        parts = {"worker": worker} | ({"jobs": self._jobs(service)} if service.jobs else {})
+        arguments = ["all_in_one", "--host", HOST, "--port", str(web.port)]
+        for kind, part in parts.items():
+            arguments += [f"--{kind}-port", str(part.port), f"--{kind}-metrics", part.env["BOARD_METRICS"]]
+        return replace(web, command=self.manage(*arguments), is_kafka_client=True, parts=tuple(parts.values()))

@@ -39,6 +39,7 @@ class State:
     # As in `Layout`.
     kafka_config: str = ""
     secure: bool | None = None
+    low_memory: bool = False
 
     def save(self, path: Path) -> None:
         write_atomically(path, json.dumps(asdict(self), indent=1))
@@ -77,6 +78,6 @@ def require_running(data: Path) -> tuple[Layout, State]:
     if state is None:
         raise CliError(f"no board is running on {data}; start it with {PROGRAM} up")
     layout = Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url)
-    layout = replace(layout, kafka_config=state.kafka_config, secure=state.secure)
+    layout = replace(layout, kafka_config=state.kafka_config, secure=state.secure, low_memory=state.low_memory)
     kafka_clients.use(layout)
     return layout, state

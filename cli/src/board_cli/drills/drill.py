@@ -108,13 +108,14 @@ class Drill:
 
     def log_of(self, name: str) -> ProcessLog:
         """Return a reader of the lines that this process logs from now on."""
-        return ProcessLog(self.layout.log_directory / f"{name.replace(' ', '-')}.log")
+        return ProcessLog(self.layout.log_directory / f"{self.layout.process_of(name).replace(' ', '-')}.log")
 
     def process(self, name: str) -> ProcessState:
         """Return the state of the process with this name. Raises CliError if the board has stopped."""
         state = running_state(self.layout)
         if state is None:
             raise CliError("the board stopped during the drill")
+        name = self.layout.process_of(name)
         return next(process for process in state.processes if process.name == name)
 
     def pid_of(self, name: str) -> int:
@@ -148,6 +149,7 @@ class Drill:
     @contextmanager
     def held(self, name: str, number: signal.Signals = signal.SIGTERM) -> Iterator[None]:
         """End a process, and keep the supervisor from restarting it until the block ends."""
+        name = self.layout.process_of(name)
         self._journal.hold(name)
         try:
             self.end(name, number)

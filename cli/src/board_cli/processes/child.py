@@ -50,20 +50,8 @@ class Child:
         self.state.status, self.state.pid = "starting", self.process.pid
 
     def is_ready(self) -> bool:
-        """Return whether its readiness URL responds with success. Without a URL, an open port is enough."""
-        try:
-            if self.spec.ready_url is None:
-                with socket.create_connection((HOST, self.spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
-                    return True
-            # `board_cli.deployment.loopback` is not used, because requests would take a quarter of the supervisor's memory.
-            url = urlsplit(self.spec.ready_url)
-            with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
-                connection.request("GET", url.path)
-                with connection.getresponse() as response:
-                    response.read()
-                    return response.status < http.client.BAD_REQUEST
-        except (OSError, http.client.HTTPException):
-            return False
+        """Return whether the process, and each part that runs in it, is ready."""
+        return all(map(_is_ready, (self.spec, *self.spec.parts)))
 
     def end_of(self) -> str | None:
         """Describe how the process exited. Return None while it runs, or if it was never started."""
@@ -105,3 +93,20 @@ class Child:
         except OSError:
             return ""
         return "\n".join(f"    {line}" for line in lines[-LOG_TAIL_LINES:])
+
+
+def _is_ready(spec: ProcessSpec) -> bool:
+    """Return whether its readiness URL responds with success. Without a URL, an open port is enough."""
+    try:
+        if spec.ready_url is None:
+            with socket.create_connection((HOST, spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
+                return True
+        # `board_cli.deployment.loopback` is not used, because requests would take a quarter of the supervisor's memory.
+        url = urlsplit(spec.ready_url)
+        with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
+            connection.request("GET", url.path)
+            with connection.getresponse() as response:
+                response.read()
+                return response.status < http.client.BAD_REQUEST
+    except (OSError, http.client.HTTPException):
+        return False

@@ -4,24 +4,19 @@ The choice is a file in `keys`, the directory of the token keys, so that backups
 start derives all other security files from it, and so completes an interrupted change between on and off.
 """
 
-import os
 from pathlib import Path
 
-from board_cli.errors import CliError
+from board_cli.deployment import switches
 from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_SECURE"
 FILE = "secure"
 ON, OFF = "on", "off"
-_WORDS = dict.fromkeys((ON, "1", "true", "yes"), True) | dict.fromkeys((OFF, "0", "false", "no"), False)
 
 
 def wished(option: bool | None = None) -> bool | None:
     """Return what the user asks for: the command-line option, else BOARD_SECURE, else None. Raises CliError on a bad value."""
-    value = os.environ.get(VARIABLE, "").strip()
-    if value and value.lower() not in _WORDS:
-        raise CliError(f"{VARIABLE}={value!r} is not allowed: {ON} or {OFF}")
-    return _WORDS.get(value.lower()) if option is None else option
+    return switches.requested(VARIABLE, option)
 
 
 def stored(keys: Path) -> bool | None:

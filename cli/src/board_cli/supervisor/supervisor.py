@@ -70,6 +70,7 @@ class Supervisor:
             public_url=layout.public_url,
             kafka_config=layout.kafka_config,
             secure=layout.secure,
+            low_memory=layout.low_memory,
         )
         self._security = Security(layout, say)
         self._forks = Forks(layout, self.raise_if_stopped, say)

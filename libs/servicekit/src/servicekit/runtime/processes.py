@@ -88,6 +88,13 @@ class Worker:
         """Run until SIGTERM, SIGINT, or the failure of a component; returns the exit status. Without a port, no health server."""
         signal.signal(signal.SIGTERM, self._on_signal)
         signal.signal(signal.SIGINT, self._on_signal)
+        with self.running(host, port):
+            self.wait()
+        return 1 if self._failed else 0
+
+    @contextmanager
+    def running(self, host: str, port: int | None) -> Iterator[None]:
+        """Run the components during the block, and stop them at its end. Raises CannotListen if the port is not available."""
         health = None
         if port is not None:
             with bound(host, port):
@@ -96,14 +103,20 @@ class Worker:
         for thread in self._threads:
             thread.start()
         log.info("the worker of %s runs %s", service_name(), ", ".join(c.name for c in self._components))
+        try:
+            yield
+        finally:
+            self._stop.set()
+            for thread in self._threads:
+                thread.join(STOP_TIMEOUT_SECONDS)
+                if thread.is_alive():
+                    log.warning("%s did not stop within %s s and was abandoned", thread.name, STOP_TIMEOUT_SECONDS)
+            if health is not None:
+                health.stop()
+
+    def wait(self) -> None:
+        """Block until the worker is told to stop, or one of its components has ended."""
         self._stop.wait()
-        for thread in self._threads:
-            thread.join(STOP_TIMEOUT_SECONDS)
-            if thread.is_alive():
-                log.warning("%s did not stop within %s s and was abandoned", thread.name, STOP_TIMEOUT_SECONDS)
-        if health is not None:
-            health.stop()
-        return 1 if self._failed else 0
 
     def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
         return [component.subscription() for component in self._components if isinstance(component, Subscribes)]

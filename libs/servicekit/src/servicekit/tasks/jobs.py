@@ -11,7 +11,8 @@ import os
 import signal
 import threading
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import timedelta
 from functools import cache
 from typing import Any
@@ -20,6 +21,7 @@ import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
 from celery import Celery, signals
 from celery.beat import EmbeddedService, Scheduler
 from celery.exceptions import WorkerShutdown
+from celery.worker import state
 from confluent_kafka import KafkaException
 from django.conf import settings
 from kombu.exceptions import OperationalError
@@ -240,6 +242,7 @@ class JobWorker:
         self._app = make_app()
         self._is_ready = False
         self._beat: threading.Thread | None = None
+        self._thread = threading.Thread(target=self._work, name="jobs", daemon=True)  # Only `running` starts it.
         self._access: Component | None = None  # The check of Kafka's login and ACLs, if BOARD_KAFKA_CONFIG is set.
 
     def run(self, host: str, port: int) -> int:
@@ -250,21 +253,48 @@ class JobWorker:
         with bound(host, port):
             health = HealthServer(host, port, self.problems)
         health.start()
+        self._connect()
+        signals.setup_logging.connect(_keep_logging)
+        signals.worker_ready.connect(self._ready)
+        signals.worker_shutting_down.connect(_end_now)
+        # The pool "solo" runs one job at a time in this process, because Kafka's clients do not survive a fork.
+        worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
+        worker.start()
+        health.stop()
+        return int(worker.exitcode or 0)
+
+    @contextmanager
+    def running(self, host: str, port: int) -> Iterator[None]:
+        """Run the jobs in a thread during the block, in a process that has other work too. Raises CannotListen like `run`."""
+        with bound(host, port):
+            health = HealthServer(host, port, self.problems)
+        health.start()
+        self._thread.start()
+        try:
+            yield
+        finally:
+            state.should_stop = 0  # This is how Celery's own handler of SIGTERM asks the worker to stop.
+            self._thread.join(STOP_TIMEOUT_SECONDS / 2)
+            health.stop()
+
+    def wait(self) -> None:
+        """Block until the thread that `running` has started ends."""
+        self._thread.join()
+
+    def _work(self) -> None:
+        self._connect()
+        # Unlike `Worker`, its base class installs no signal handlers, so it can run outside the main thread.
+        self._app.WorkController(pool_cls="solo", ready_callback=lambda _: self._ready(), **ALONE).start()
+
+    def _connect(self) -> None:
+        """Wait for the cluster, and then start the check of the ACLs and beat."""
         # At first only the login is checked, because the required ACLs depend on the cluster's features.
         stop_login_check = self._check_access(access_to([]))
         self._app = wait_for_cluster(threading.Event())  # The event is never set: only a signal ends this wait early.
         stop_login_check.set()
         group, topics = (queues.group(), queues.topics()) if uses_share_groups(self._app) else (queue(), [queue()])
         self._check_access(access_to([(group, topics)], written=topics))  # Now also check the ACLs to read and write the queue.
-        signals.setup_logging.connect(_keep_logging)
-        signals.worker_ready.connect(self._ready)
-        signals.worker_shutting_down.connect(_end_now)
         self.start_beat()
-        # The pool "solo" runs one job at a time in this process, because Kafka's clients do not survive a fork.
-        worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
-        worker.start()
-        health.stop()
-        return int(worker.exitcode or 0)
 
     def _check_access(self, access: Component | None) -> threading.Event:
         """Check the Kafka login and ACLs in a thread, until the returned event is set."""

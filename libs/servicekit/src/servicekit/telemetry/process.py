@@ -26,17 +26,21 @@ _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[0-9A-Fa-f:.]+)\]|(?P<host>[A-Za-z0-9.-]*)
 
 
 @contextmanager
-def observed(process: str, **sources: Source) -> Iterator[None]:
+def observed(process: str, address: str | None = None, **sources: Source) -> Iterator[None]:
     """Wrap the main loop of a "server", "worker" or "jobs" process, with metrics and tracing on.
 
     A source is a function that returns samples at each Prometheus scrape. AppConfigs list further ones in `metric_sources`.
+    Metrics are served at `address`, by default that of BOARD_METRICS. If blocks are nested, as in `manage.py all_in_one`, each
+    serves its own sources; the innermost serves the counters and histograms, and the outermost owns the tracer.
     """
-    _start_metrics(process, sources)
-    _start_tracing(process)
+    _start_metrics(process, os.environ.get("BOARD_METRICS", "").strip() if address is None else address, sources)
+    is_outermost = tracing.tracer is None
+    if is_outermost:
+        _start_tracing(process)
     try:
         yield
     finally:
-        if tracing.tracer is not None:
+        if is_outermost and tracing.tracer is not None:
             tracing.tracer.close()
 
 
@@ -59,8 +63,7 @@ def _pools() -> Iterator[Sample]:
         yield Sample("board_db_pool_timeouts_total", labels, stats.get("requests_errors", 0))
 
 
-def _start_metrics(process: str, sources: Mapping[str, Source]) -> None:
-    address = os.environ.get("BOARD_METRICS", "").strip()
+def _start_metrics(process: str, address: str, sources: Mapping[str, Source]) -> None:
     if address in ("", "off"):
         return
     match = _ADDRESS.fullmatch(address)
