@@ -41,7 +41,7 @@ class CachedReads:
     def run(self, look: Callable[[], T], found: Callable[[T], None], *, is_retry: bool = False) -> None:
         """Call `look`, which reads the log, and pass its result to `found`: at once, or when all that it reads is cached.
 
-        `look` is run again after each cache miss, so it must have no side effects.
+        `look` is run again after each cache miss, so it must have no side effects. Only that repetition passes `is_retry`.
         """
         if not is_retry:
             self._read.clear()

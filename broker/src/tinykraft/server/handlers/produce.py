@@ -56,7 +56,7 @@ from tinykraft.server.services import (
 )
 
 VALID_ACKS = (-1, 0, 1)
-Appended = tuple[Partition, AppendInfo]  # where a batch was appended
+Appended = tuple[Partition, AppendInfo]  # where a batch was appended; only earlier releases use this name
 # The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
 Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request version with each feature
