@@ -21,7 +21,7 @@ from bench.report.raw_results import RawResults, Result
 from bench.report.table import OURS, THEIRS, Figures, Outcome, Outcomes, Results, Row
 
 DIRECTORY = document.ROOT / "dist" / "bench"
-SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts"])}
+SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts", "--megabytes", "200"])}
 # The options of `--trial`, for each command that has sizes.
 TRIAL = {
     comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250",

@@ -74,7 +74,10 @@ def group_joins(side: Side, number: int) -> Figures:
 
 
 def small_records(side: Side, number: int) -> Figures:
-    return measure.produce(side.warm(), f"hundred-{number}", 100, side.total_bytes // 4)
+    broker, topic = side.warm(), f"hundred-{number}"
+    figures = measure.produce(broker, topic, 100, side.total_bytes // 4)
+    measure.delete_topic(broker, topic)
+    return figures
 
 
 def encoded(side: Side, number: int) -> Figures:

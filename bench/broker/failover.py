@@ -206,6 +206,7 @@ def growth(broker: BreakableCluster, topic: str) -> Figures:
     """Measure the idle CPU time of 1,000 partitions, and the failover of the third that one broker leads. That one stays down."""
     _seconds_to_create(broker, topic)
     _wait_until_quiet(broker)
+    time.sleep(QUIET_SECONDS * 3)
     cpu = cpu_seconds(broker.pids)
     time.sleep(IDLE_SECONDS)
     idle = (cpu_seconds(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100

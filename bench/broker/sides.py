@@ -36,7 +36,7 @@ LARGE_TOPIC = "warm-up"
 # One-record requests to each of Kafka's brokers for a megabyte of --warm-up. The default gives 20,000, and the JVM's optimising
 # compiler takes a method after 15,000 calls at most.
 REQUESTS_PER_MEGABYTE, SMALL_PRODUCERS = 10, 4
-# The share of the small requests, and of the secured warm-up, that a side other than Kafka gets.
+# The shares of a warm-up that a side other than Kafka gets. Stalled readers need much data on secured brokers.
 SMALL_SHARE, SECURE_SHARE = 0.1, 0.4
 DELAY_MS = 1.0
 KINDS: dict[int | str, dict[str, Callable[..., Broker]]] = {
@@ -72,10 +72,12 @@ class Side:
             self._running = broker = self.fresh()
             broker.__enter__()
             measure.first_record(broker)
-            if self.name in (OURS, THEIRS):
-                measure.produce(broker, LARGE_TOPIC, 1000, self.options.warm_up * MEGABYTE)
-                measure.consume(broker, LARGE_TOPIC, self.options.warm_up * MEGABYTE // 2000, 1000)
             if self.name != FLOOR:
+                # On loopback our side needs the whole topic too, for its cold readers.
+                share = SMALL_SHARE if self.name == OURS and self.options.setup == HOSTS else 1
+                total = int(self.options.warm_up * MEGABYTE * share)
+                measure.produce(broker, LARGE_TOPIC, 1000, total)
+                measure.consume(broker, LARGE_TOPIC, total // 2000, 1000)
                 self._send_small_requests(broker)
         drop_page_cache()
         return self._running

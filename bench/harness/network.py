@@ -112,6 +112,8 @@ def _new_device(host: int) -> int:
     fcntl.ioctl(descriptor, TUNSETOFFLOAD, OFFLOADS)
     _ip("address", "add", f"{address(host)}/24", "dev", "cable")
     _ip("link", "set", "cable", "txqueuelen", str(QUEUED_PACKETS_MAX), "up")
+    # Linux's usual congestion control, whichever this machine has chosen.
+    _ip("route", "replace", f"{address(0)}/24", "dev", "cable", "congctl", "cubic")
     return descriptor
 
 

@@ -8,6 +8,7 @@ host to cut off, or none if it is 0. The process ends with that input.
 
 import os
 import select
+import signal
 import sys
 import time
 from collections import deque
@@ -39,4 +40,5 @@ def route(delay_seconds: float, devices: dict[int, int]) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C, the benchmark ends this process.
     route(float(sys.argv[1]) / 1000, dict(map(int, argument.split("=")) for argument in sys.argv[2:]))
