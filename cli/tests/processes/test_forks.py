@@ -203,14 +203,20 @@ time.sleep(600)
 def test_preloaded_modules_open_no_file_start_no_thread_and_read_no_settings(modules: tuple[str, ...]) -> None:
     code = """
 import importlib, os, sys
-files = os.listdir("/proc/self/fd")
+files, variables = os.listdir("/proc/self/fd"), []
+sys.addaudithook(lambda event, _: event == "socket.connect" and sys.exit("a connection"))
+getitem = type(os.environ).__getitem__
+type(os.environ).__getitem__ = lambda self, name: variables.append(name) or getitem(self, name)
 for name in sys.argv[1:]:
-    importlib.import_module(name)
+    module, _, function = name.partition(":")
+    getattr(importlib.import_module(module), function or "__dir__")()
+assert not [name for name in variables if name.startswith(("BOARD_", "KAFKA_", "VALKEY_", "DATABASE_", "TOKEN_"))], variables
 assert os.listdir("/proc/self/fd") == files, "an open file"
 assert len(os.listdir("/proc/self/task")) == 1, "a thread"
 assert "django.conf" not in sys.modules or not sys.modules["django.conf"].settings.configured, "settings"
 assert "celery._state" not in sys.modules or sys.modules["celery._state"].default_app is None, "an application of Celery"
-assert "servicekit" not in sys.modules, "code of the services"
+assert not {"servicekit.settings", *PACKAGES} & sys.modules.keys(), "settings or code of a service"
 """
+    code = f"PACKAGES = {[service.package for service in SERVICES.values()]}{code}"
     done = subprocess.run([sys.executable, "-c", code, *modules], env={}, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

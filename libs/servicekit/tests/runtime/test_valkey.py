@@ -114,3 +114,9 @@ def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[...,
         assert loop.run(async_client.mget("kept", "new")) == [b"yes", b"yes"]
         loop.run(async_subscription.aclose())
         loop.run(async_client.aclose())
+
+
+@pytest.mark.parametrize("module", [valkey, valkey_async])
+def test_new_connection_does_not_look_up_the_version_of_redis_py(module: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("redis.utils.get_lib_version", lambda: pytest.fail("the version was looked up"))
+    assert module.client_for("redis://127.0.0.1:1/0", 1).connection_pool.make_connection().driver_info is None

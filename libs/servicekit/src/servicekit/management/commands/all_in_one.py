@@ -52,11 +52,7 @@ class Command(BaseCommand):
         self._is_stopping = self._has_failed = False
         try:
             with ExitStack() as parts:
-                self._start_worker(parts, options)
-                if settings.JOBS:
-                    self._start_jobs(parts, options)
-                parts.callback(setattr, self, "_is_stopping", True)  # This runs first, before the parts are stopped.
-                self._serve(options["host"], options["port"])
+                self._run(parts, options)
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
         # An ordinary exit would wait for Kafka's clients and for thread pools, which hang if the brokers are gone.
@@ -64,12 +60,18 @@ class Command(BaseCommand):
         sys.stdout.flush()
         os._exit(1 if self._has_failed else 0)
 
-    def _serve(self, host: str, port: int) -> None:
+    def _run(self, parts: ExitStack, options: dict[str, Any]) -> None:
+        """Start the background parts, which `parts` stops later, and serve until SIGTERM or SIGINT."""
         try:
-            call_command("web", host=host, port=port)
-        except SystemExit as ending:  # A server may end this way after SIGTERM.
+            self._start_worker(parts, options)
+            if settings.JOBS:
+                self._start_jobs(parts, options)
+            call_command("web", host=options["host"], port=options["port"])
+        except SystemExit as ending:  # A server may end this way after the signal.
             if ending.code:
                 raise
+        finally:
+            self._is_stopping = True
 
     def _start_worker(self, parts: ExitStack, options: dict[str, Any]) -> None:
         worker = make_worker()

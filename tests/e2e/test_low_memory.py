@@ -1,0 +1,55 @@
+"""End-to-end tests of low-memory mode, in which each service's server, worker and jobs are one process.
+
+The memory itself is measured by `./board bench pages --only small-server`. With BOARD_LOW_MEMORY=on, the other end-to-end tests
+run in this mode too, except those that stop a worker and use its service meanwhile.
+"""
+
+import re
+
+import pytest
+import requests
+from board_cli.drills import drill_lock
+from board_cli.services import SERVICES
+from running_board import embedded_board
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(300)
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory):
+    with embedded_board(tmp_path_factory.mktemp("board"), environment={"BOARD_LOW_MEMORY": "on"}) as board:
+        yield board
+
+
+def test_status_and_metrics_show_every_part_of_a_service(board):
+    assert list(board.processes()) == [*board.broker_names(), "valkey", *SERVICES]
+    status = board.must("status")
+    for name in ("popular", "popular worker", "popular jobs"):
+        assert re.search(rf"^{name} +{board.pid('popular')} +\d+ +ready +0 +ok", status, re.MULTILINE), status
+    for name, port in board.layout.service_metrics_ports().items():
+        service, _, part = name.partition(" ")
+        metrics = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).text
+        assert f'board_source_up{{process="{part or "server"}",service="{service}"' in metrics
+
+
+def test_events_flow_and_jobs_run_after_services_were_killed(board):
+    article_id = board.post("저메모리 low")["id"]
+    for name in ("article", "read-view"):
+        board.kill(name)
+    wait_until(lambda: all(board.processes()[name]["restarts"] for name in ("article", "read-view")), "the restarts")
+    board.wait_ready()
+    board.comment(article_id)
+    wait_until(lambda: board.call("read-view", "GET", f"articles/{article_id}").json().get("comment_count") == 1, "the comment")
+    board.must("jobs")
+    for name in ("popular", "read-view"):
+        wait_until(lambda name=name: board.call(name, "GET", "comparison").ok, f"the job of {name}")
+    board.must("verify")
+
+
+@pytest.mark.parametrize("name", ["popular-is-killed", pytest.param("one-group-stops", marks=pytest.mark.soak)])
+def test_drill_stops_one_consumer(board, name):
+    others = {service: board.pid(service) for service in SERVICES if service != "popular"}
+    board.must("drill", name)
+    assert drill_lock.latest(board.layout).outcome["holds"]
+    assert others == {service: board.pid(service) for service in others}
