@@ -111,9 +111,13 @@ x-states:
   completed: &completed { condition: service_completed_successfully }
 
 # Each check costs the engine a new process. A long interval would slow the start down, and `start_interval` needs Docker 25.
-# So a check that follows a success first sleeps for two minutes. /dev/shm is empty whenever a container starts.
+# So a check that follows a success stays for an hour, and probes every two minutes until one fails. /dev/shm is empty whenever a
+# container starts.
 x-probe: &probe |-
-  if [ -e /dev/shm/healthy ]; then sleep 120; rm /dev/shm/healthy; fi
+  if [ -e /dev/shm/healthy ]; then
+    rm /dev/shm/healthy
+    for round in $$(seq 30); do sleep 120; timeout 5 "$$@" || exit 1; done
+  fi
   timeout 5 "$$@" && : >/dev/shm/healthy
 
 # A shell sends the request, because starting Python would cost several times as much.
@@ -122,7 +126,7 @@ x-readyz: &readyz |-
 
 x-health: &health
   interval: 3s
-  timeout: 150s
+  timeout: 65m
   retries: 40
   start_period: 60s
 

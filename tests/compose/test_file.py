@@ -6,6 +6,8 @@ PORTS the names of the environment variables that choose the published ports.
 """
 
 import os
+import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -34,6 +36,21 @@ def test_file_defines_all_services_with_health_checks_and_loopback_ports(engine:
     # Nothing is reachable from other machines.
     assert len(published) == len(PORTS)
     assert set(published.values()) == {"127.0.0.1"}
+
+
+@pytest.mark.parametrize(("fails_at", "status", "probes"), [(1, 1, 1), (4, 1, 4), (99, 0, 32)])
+def test_a_health_check_after_a_success_goes_on_until_a_probe_fails(
+    tmp_path: Path, fails_at: int, status: int, probes: int
+) -> None:
+    text = (ROOT / "docker-compose.yml").read_text("utf-8")
+    script = yaml.safe_load(text[text.index("x-probe:") : text.index("x-readyz:")])["x-probe"]
+    script = script.replace("$$", "$").replace("/dev/shm/", "").replace("sleep 120", ":")
+    command = ["sh", "-c", script, "probe", "sh", "-c", f"echo >>probes; [ $(wc -l <probes) != {fails_at} ]"]
+    done = subprocess.run(command, cwd=tmp_path, check=False)
+    if done.returncode == 0:
+        done = subprocess.run(command, cwd=tmp_path, check=False)
+    assert (done.returncode, len((tmp_path / "probes").read_text())) == (status, probes)
+    assert (tmp_path / "healthy").exists() == (status == 0)
 
 
 def test_the_override_for_replicas_gives_each_service_a_range_of_its_own(engine: None) -> None:
