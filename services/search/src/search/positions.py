@@ -101,8 +101,10 @@ class IndexPositions:
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
-        statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"  # noqa: S608 - callers pass literal SQL
-        return bool(run(statement, [*values, *partition, expected]))
+        return bool(run(f"{self._update(changes)} RETURNING 1", [*values, *partition, expected]))
+
+    def _update(self, changes: str) -> str:
+        return f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s"  # noqa: S608 - callers pass literal SQL
 
     def skip(self, step: Step) -> None:  # Advances the position without changing the index.
         with self.writing():
@@ -124,10 +126,13 @@ class IndexPositions:
 
     def note_progress(self, progress: Mapping[Partition, Progress], at_ms: int | None = None) -> None:
         """Store each partition's end offset, and as `current_ms` the time (`at_ms`, or now) if the consumer is at that end."""
-        with self.writing():
-            for partition, (position, end, is_at_end) in sorted(progress.items()):
-                current_ms = (at_ms or now_ms()) if is_at_end else None
-                self._set(partition, position, "end_offset = %s, current_ms = coalesce(%s, current_ms)", end, current_ms)
+        rows = [
+            (end, (at_ms or now_ms()) if is_at_end else None, *partition, position)
+            for partition, (position, end, is_at_end) in sorted(progress.items())
+        ]
+        # An idle worker does this every second, so all rows take one round trip.
+        with self.writing(), connection.cursor() as cursor:
+            cursor.executemany(self._update("end_offset = %s, current_ms = coalesce(%s, current_ms)"), rows)
 
     def freshness(self) -> Freshness:
         stored = self._rows()
