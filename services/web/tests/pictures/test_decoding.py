@@ -8,14 +8,15 @@ bytes, `exif(n)` is EXIF data with orientation n, and `SECRET` is a marker in it
 import io
 import random
 import struct
+from pathlib import Path
 from typing import Any
 
 import pillow_heif
 import pytest
 from board_web import picture_sizes
-from board_web.pictures import converting, decoding
+from board_web.pictures import converting, decoding, mapped_pixels
 from photos import BLUE, RED, SECRET, encoded, exif, is_near, opened, photo, scene, shows_scene
-from PIL import Image, ImageCms, ImageSequence, PngImagePlugin
+from PIL import Image, ImageChops, ImageCms, ImageOps, ImageSequence, PngImagePlugin
 
 T = Image.Transpose
 
@@ -59,6 +60,40 @@ def test_picture_is_rotated_according_to_its_exif_orientation(
 ) -> None:
     output = result_of(scene().transpose(transposition), kind, exif=exif(orientation))
     assert (output.format, output.size) == (kind, (64, 48)) and shows_scene(output) and not output.getexif()
+
+
+@pytest.mark.parametrize("orientation", range(1, 9))
+def test_strips_give_the_same_pixels_as_scaling_and_turning_the_whole(orientation: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(decoding, "STRIP_ROWS", 7)
+    monkeypatch.setattr(decoding, "BAND_COLUMNS", 11)
+    monkeypatch.setattr(picture_sizes, "kept", lambda size: (40, 30))
+    data = encoded(Image.frombytes("RGB", (67, 50), random.Random(1).randbytes(67 * 50 * 3)), "PNG", exif=exif(orientation))
+    expected = ImageOps.exif_transpose(opened(data).resize((40, 30), Image.Resampling.LANCZOS))
+    output = opened(convert(data, "PNG")[0])
+    assert output.size == expected.size
+    assert max(ImageChops.difference(output, expected).tobytes()) <= 2  # Rounding differs.
+
+
+@pytest.mark.parametrize(("kind", "mode"), [("JPEG", "RGB"), ("JPEG", "CMYK"), ("PNG", "RGBA"), ("WEBP", "RGB"), ("BMP", "RGB")])
+def test_mapped_files_do_not_change_the_result(kind: str, mode: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    data = encoded(scene((1400, 20)).convert(mode), kind)
+    in_memory = convert(data, kind)
+    monkeypatch.setattr(mapped_pixels, "MAPPED_BYTES_MIN", 1)
+    assert convert(data, kind) == in_memory
+
+
+@pytest.mark.parametrize(("free_bytes_min", "files"), [(0, 1), (1 << 62, 0)])
+def test_a_large_image_is_in_an_unnamed_file_unless_the_disk_is_full(
+    free_bytes_min: int, files: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr(mapped_pixels, "FREE_BYTES_MIN", free_bytes_min)
+    image, mappings = mapped_pixels.new("RGB", (1024, 1024)), Path("/proc/self/maps")
+    image.putpixel((1023, 1023), RED)
+    assert image.getpixel((1023, 1023)) == RED
+    assert mappings.read_text().count(str(tmp_path)) == files and not list(tmp_path.iterdir())
+    del image
+    assert str(tmp_path) not in mappings.read_text()
 
 
 def test_all_metadata_is_stripped() -> None:

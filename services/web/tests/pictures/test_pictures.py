@@ -15,7 +15,9 @@ import base64
 import json
 import re
 import shutil
+import signal
 import struct
+import subprocess
 import threading
 from collections.abc import Callable
 from datetime import timedelta
@@ -202,6 +204,14 @@ def test_upload_beyond_any_limit_is_rejected_and_not_stored(
     assert (answer.status_code, answer.json()["code"]) == (status, code)
     assert ("Retry-After" in answer) == (code in ("busy", "too_often"))
     assert not stored(uploads) and not Picture.objects.exists()
+
+
+def test_a_decoder_that_is_killed_for_memory_gives_the_member_advice(
+    mina: Visitor, uploads: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(subprocess, "run", lambda command, **_: subprocess.CompletedProcess(command, -signal.SIGKILL))
+    answer = upload(mina)
+    assert (answer.status_code, answer.json()["code"]) == (400, "too_complex") and not stored(uploads)
 
 
 def test_one_member_cannot_take_all_upload_slots() -> None:

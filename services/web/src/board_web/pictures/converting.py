@@ -33,8 +33,8 @@ SIGNATURES = {
     "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
 }
 WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0  # The timeouts for getting the decoder, and for running it.
-# The subprocess gets only the variables that it needs to find Python and its libraries, and no secrets.
-INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
+# The subprocess gets only the variables that it needs to find Python, its libraries and room for files, and no secrets.
+INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD", "TMPDIR")
 # Bounds the request threads that wait for the decoder, in all and per member. Most uploads have already queued in `receiving`.
 _queue = Slots(total=8, each=4)
 _decoder_lock = threading.Lock()

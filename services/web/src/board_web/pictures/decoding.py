@@ -2,7 +2,9 @@
 
 It reads standard input, and writes the full and the smaller version to the file descriptors WHOLE and PAGE; PAGE stays empty for
 a small picture. It prints JSON: `{size, ending}` (the file extension), or `{refused}` with an error code of `refusals`. Only the
-pixels are kept, upright and in sRGB. The web server never imports Pillow; only this module and `portrait` do.
+pixels are kept, upright and in sRGB. The web server never imports Pillow; only this subprocess and `portrait` do.
+
+To need little memory, large images are in `mapped_pixels`, and are converted in strips: each operation of Pillow makes a copy.
 """
 
 import io
@@ -11,6 +13,7 @@ import math
 import os
 import resource
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any
@@ -19,6 +22,7 @@ from PIL import ExifTags, Image, ImageChops, ImageCms, ImageSequence, PngImagePl
 
 from board_web import picture_sizes
 from board_web.picture_sizes import Size
+from board_web.pictures import mapped_pixels
 
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
@@ -27,7 +31,11 @@ QUALITY = 85
 DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
 ANIMATION_PIXELS_KEPT = 60_000_000  # The limit on all frames together, which are in memory at once.
 FRAME_MS = 100  # Browsers show a frame without a duration for this long.
-STRIP_ROWS = 256  # The height of the strips in which a HEIF picture is scaled down.
+STRIP_ROWS = 64  # The height of the strips in which a picture is converted.
+# A sideways picture is turned in bands of this many columns. Each band reads the source once and fills adjacent rows of the
+# result. Whole strips would each touch all pages of the result, which thrashes when memory is short.
+BAND_COLUMNS = 768
+LANCZOS_RADIUS = 3  # How far the filter reads around a pixel, in pixels of the result.
 JPEG_END = b"\xff\xd9"
 ENDINGS = {"JPEG": "jpg", "PNG": "png", "WEBP": "webp"}
 UPRIGHT = {  # By EXIF orientation: the transposition that turns the picture upright.
@@ -39,6 +47,9 @@ UPRIGHT = {  # By EXIF orientation: the transposition that turns the picture upr
     7: Image.Transpose.TRANSVERSE,
     8: Image.Transpose.ROTATE_90,
 }
+# The orientations in which the stored columns, or the stored rows, are in reverse order; and those that swap the two.
+COLUMNS_REVERSED, ROWS_REVERSED, SIDEWAYS = (2, 3, 7, 8), (3, 4, 6, 7), (5, 6, 7, 8)
+Box = tuple[int, int, int, int]  # Left, top, right and bottom.
 
 
 class Refused(Exception):
@@ -48,7 +59,7 @@ class Refused(Exception):
 def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
     """Write both versions, and return their size and extension. Raises Refused, or any error of a decoder."""
     if kind == "HEIF":
-        return _write_still(_read_heif(source), kind, whole, page)
+        return _write_still(_as_stored(_read_heif(source)), kind, whole, page)
     if kind == "AVIF":
         from PIL import AvifImagePlugin  # noqa: PLC0415 - other formats do not need its libraries
 
@@ -64,14 +75,15 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
         if kind != "JPEG":
             raise
         image = _read_unterminated_jpeg(source)
-    pixels = _pixels(image, picture_sizes.kept(image.size))  # `kept` returns the size at which a picture is stored.
-    return _write_still(_upright(pixels, _orientation(image)), kind, whole, page)
+    image = _as_stored(image)  # This frees the original before the encoder runs.
+    return _write_still(image, kind, whole, page)
 
 
 def _load(image: Image.Image) -> Image.Image:
     # To save memory, `draft` decodes a JPEG at a half or a quarter of its size, if that is at least 90 % of the stored size.
     width, height = picture_sizes.kept(image.size)
     image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
+    mapped_pixels.attach(image)
     image.load()
     return image
 
@@ -106,28 +118,63 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
     _check_pixels(heif.size, picture_sizes.PHOTO_MEGAPIXELS_MAX)
     data, stride, (width, height) = memoryview(heif.data), heif.stride, heif.size
     factor = max(1, int(1.1 * width / picture_sizes.kept(heif.size)[0]))  # The result may be about 10 % under the stored width.
-    image = Image.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
+    image = mapped_pixels.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
     for top in range(0, height, STRIP_ROWS * factor):
         size = width, min(STRIP_ROWS * factor, height - top)
         strip = Image.frombytes(heif.mode, size, data[top * stride :], "raw", heif.mode, stride)
         image.paste(_eight_bits(strip).convert(image.mode).reduce(factor), (0, top // factor))
     image.info["icc_profile"] = heif.info.get("icc_profile")
-    return _pixels(image, picture_sizes.kept(image.size))
+    return image
 
 
-def _pixels(image: Image.Image, size: Size) -> Image.Image:
-    """Return a new image of this size in sRGB, without metadata. It is RGBA only if something is transparent."""
-    profile = image.info.get("icc_profile")
-    image = _eight_bits(image)
-    # Pillow copies an image even if nothing changes, and a copy of a long screenshot takes up to 256 MB.
-    if image.size != size:
-        image = image.resize(size, Image.Resampling.LANCZOS, reducing_gap=2)
-    alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
-    colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
-    if alpha is not None and alpha.getextrema() != (255, 255):
-        colours.putalpha(alpha)
-    colours.info = {}  # Encoders would otherwise write the comment and the colour profile in `info` to the file.
-    return colours
+def _as_stored(image: Image.Image) -> Image.Image:
+    return _pixels(image, picture_sizes.kept(image.size), _orientation(image))
+
+
+def _pixels(image: Image.Image, size: Size, orientation: Any = None) -> Image.Image:
+    """Return a new image in sRGB, without metadata, scaled to `size` and then turned upright.
+
+    It is RGBA only if something is transparent.
+    """
+    (width, height), is_sideways = size, orientation in SIDEWAYS
+    result = mapped_pixels.new("RGBA" if _is_transparent(image) else "RGB", (height, width) if is_sideways else size)
+    in_srgb = _srgb_conversion(image)
+    for left, top, right, bottom in _strips(size, BAND_COLUMNS if is_sideways else width):
+        part = _scaled_part(image, size, (left, top, right, bottom))
+        strip = in_srgb(part)
+        if result.mode == "RGBA":
+            strip.putalpha(part.getchannel("A"))
+        x = width - right if orientation in COLUMNS_REVERSED else left
+        y = height - bottom if orientation in ROWS_REVERSED else top
+        result.paste(_upright(strip, orientation), (y, x) if is_sideways else (x, y))
+    return result
+
+
+def _strips(size: Size, columns: int) -> Iterator[Box]:
+    """Cut an area into bands of this many columns, and yield the strips of each band from top to bottom."""
+    width, height = size
+    for left in range(0, width, columns):
+        for top in range(0, height, STRIP_ROWS):
+            yield left, top, min(left + columns, width), min(top + STRIP_ROWS, height)
+
+
+def _is_transparent(image: Image.Image) -> bool:
+    alphas = (_eight_bits(image.crop(box)).getchannel("A") for box in _strips(image.size, image.width))
+    return image.has_transparency_data and any(alpha.getextrema() != (255, 255) for alpha in alphas)
+
+
+def _scaled_part(image: Image.Image, size: Size, box: Box) -> Image.Image:
+    """Return the part `box` of what the image would be if it were scaled down to `size`, in a mode of `_eight_bits`."""
+    if image.size == size:
+        return _eight_bits(image.crop(box))
+    left, right = (x * image.width / size[0] for x in box[::2])
+    top, bottom = (y * image.height / size[1] for y in box[1::2])
+    # The filter also reads the pixels around the part. Without this margin, the strips would have seams.
+    margin = math.ceil(LANCZOS_RADIUS * max(image.width / size[0], image.height / size[1])) + 1
+    x, y = max(0, int(left) - margin), max(0, int(top) - margin)
+    source = _eight_bits(image.crop((x, y, min(image.width, int(right) + margin), min(image.height, int(bottom) + margin))))
+    part_size = box[2] - box[0], box[3] - box[1]
+    return source.resize(part_size, Image.Resampling.LANCZOS, (left - x, top - y, right - x, bottom - y), reducing_gap=3)
 
 
 def _eight_bits(image: Image.Image) -> Image.Image:
@@ -143,14 +190,17 @@ def _eight_bits(image: Image.Image) -> Image.Image:
     return image if image.mode in ("L", "RGB", "CMYK") else image.convert("RGB")
 
 
-def _in_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
-    """Convert to sRGB. A damaged or mismatched colour profile is ignored, as browsers do."""
-    if profile:
+def _srgb_conversion(image: Image.Image) -> Callable[[Image.Image], Image.Image]:
+    """Return a function that converts a part of this image to sRGB, without its transparency.
+
+    A damaged or mismatched colour profile is ignored, as browsers do.
+    """
+    if profile := image.info.get("icc_profile"):
+        mode = _eight_bits(image.crop((0, 0, 1, 1))).mode.removesuffix("A")
         with suppress(ImageCms.PyCMSError):
-            converted = ImageCms.profileToProfile(image, io.BytesIO(profile), ImageCms.createProfile("sRGB"), outputMode="RGB")
-            assert converted is not None, "it was not asked to work in place"
-            return converted
-    return image.convert("RGB")
+            transform = ImageCms.buildTransform(io.BytesIO(profile), ImageCms.createProfile("sRGB"), mode, "RGB")
+            return lambda part: transform.apply(part.convert(mode))
+    return lambda part: part.convert("RGB")
 
 
 def _orientation(image: Image.Image) -> Any:
@@ -177,7 +227,7 @@ def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes
         output_format, encoded = compact_format, _encoded(image, compact_format)
     whole.write(encoded)
     if (size := picture_sizes.for_page(image.size)) != image.size:
-        page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), output_format))
+        page.write(_encoded(_pixels(image, size), output_format))
     return {"size": image.size, "ending": ENDINGS[output_format]}
 
 
@@ -192,8 +242,8 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
     count: int = getattr(image, "n_frames", 1)
     loop = image.info.get("loop", 1)  # A GIF without a loop count is played once.
     orientation = _orientation(image)
-    # Orientations 5 to 8 swap width and height, so there the page's width limits the height.
-    width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else picture_sizes.PAGE_WIDTH
+    # In a picture that is stored sideways, the page's width limits the height.
+    width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in SIDEWAYS else picture_sizes.PAGE_WIDTH
     size = picture_sizes.fit(image.size, min(picture_sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
     # An animated PNG may begin with a still picture for programs that cannot animate. That frame is skipped.
     first_index = int(bool(image.info.get("default_image")))
@@ -202,7 +252,7 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
         # The limit is checked for each frame, because a later frame of a GIF may be larger than the first.
         if count > picture_sizes.FRAMES_MAX or count * math.prod(frame.size) > picture_sizes.ANIMATION_MEGAPIXELS_MAX * 10**6:
             raise Refused("too_long")
-        frames.append(_upright(_pixels(frame, size), orientation))
+        frames.append(_pixels(frame, size, orientation))
         durations.append(round(frame.info.get("duration", 0)) or FRAME_MS)
     options = {"duration": durations[first_index:], "loop": min(loop, 0xFFFF), "quality": QUALITY, "method": 2}
     frames[first_index].save(whole, "WEBP", save_all=True, append_images=frames[first_index + 1 :], **options)
