@@ -4,9 +4,9 @@ Each board is the test's own, because the other tests read logs from offset 0.
 
 A board is the whole running application: its services, Kafka brokers and Valkey. A purge publishes the databases' present state
 again, deletes the older part of the Kafka log (the "cut"), and rewrites the other stores. With `--job` it runs only if something
-was deleted, and `Record` is its history. `must` runs a `./board` command that has to succeed, and returns its output; `run`
-allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and returns the JSON. `stopped` pauses
-processes with SIGSTOP during a block.
+was deleted, and cuts only the partitions concerned. `Record` is its history. `must` runs a `./board` command that has to succeed,
+and returns its output; `run` allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and
+returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
 """
 
 import base64
@@ -201,6 +201,42 @@ def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path:
         assert_shown(board, kept)
 
 
+def assert_job_copies_only_what_shares_a_partition_with_a_deletion(board: EmbeddedBoard, *others: Path) -> None:
+    """Delete a post with a comment, and count the records that the job adds to each partition."""
+    deleted, *kept = (str(board.post(title)["id"]) for title in (DELETED, *[KEPT] * 30))
+    for post, text in ((deleted, BELOW), *((post, KEPT) for post in kept)):
+        board.made("comment", "POST", "comments", {"article_id": post, "content": text})
+    board.made("article", "DELETE", f"articles/{deleted}")
+    settle(board)
+    before = cluster.ranges(board.bootstrap_servers, TOPICS)
+    keys = {
+        partition: {item.key() for item in reading.records(board.bootstrap_servers, {partition: before[partition]})}
+        for partition in before
+    }
+    stale = {partition for partition in before if deleted.encode() in keys[partition]}
+    assert {topic for topic, _ in stale} == {"article-topic", "comment-topic"} and len(stale) == 2
+
+    assert board.must("purge", "--job").startswith("purged in ")
+    after = cluster.ranges(board.bootstrap_servers, TOPICS)
+    assert {partition for partition in after if after[partition] != before[partition]} == stale
+    for partition in stale:
+        copies = [
+            json.loads(item.value() or b"") for item in reading.records(board.bootstrap_servers, {partition: after[partition]})
+        ]
+        texts = [event["subject"].encode() for event in copies if "content" in event["data"]]
+        assert sorted(texts) == sorted(keys[partition] & {post.encode() for post in kept})
+    assert [directories_with(text, board.layout.data, *others) for text in (DELETED, BELOW)] == [set(), set()]
+    for name in ("read-view", "search"):
+        rebuild(board, name)
+    assert board.must("verify").endswith("no difference\n")
+    assert board.must("purge", "--job").startswith("nothing was deleted")
+
+
+def test_the_job_copies_only_the_partitions_in_which_something_was_deleted(tmp_path: Path) -> None:
+    with embedded_board(tmp_path, brokers=1) as board:
+        assert_job_copies_only_what_shares_a_partition_with_a_deletion(board)
+
+
 @pytest.mark.soak
 def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path) -> None:
     """A report keeps a copy of the reported text for the moderators, until 30 days after the report is closed."""
@@ -355,3 +391,4 @@ def test_purge_works_on_apache_kafka(tmp_path: Path) -> None:
         assert_erased(board, kept, kafka.data_directory())
         rebuild(board, "read-view")
         assert_shown(board, kept)
+        assert_job_copies_only_what_shares_a_partition_with_a_deletion(board, kafka.data_directory())

@@ -13,8 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from board_cli.services import GROUPS, SERVICES, TOPICS
-from board_cli.startup.prepare import dead_letter_topics
+from board_cli.services import GROUPS, SERVICES, TOPICS, dead_letter_topics
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType
 from peers.apache_kafka import ApacheKafka

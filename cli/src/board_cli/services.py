@@ -117,3 +117,7 @@ def read(path: Path) -> Service:
 SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()
 TOPICS = tuple(topic for service in SERVICES.values() for topic in service.topics)
 GROUPS = tuple(service.group for service in SERVICES.values() if service.group)
+
+
+def dead_letter_topics() -> list[str]:
+    return [f"{topic}.{group}.dlt" for topic in TOPICS for group in GROUPS]

@@ -297,6 +297,23 @@ def redundant_ids(stores: Stores) -> set[int]:
     return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
 
 
+def test_republish_of_one_partition_copies_only_its_rows_and_loses_nothing(stores: Stores) -> None:
+    ids = [write(f"post {number}") for number in range(30)]
+    like(ids[1], 1)
+    services.article_delete(article_id=ids[0], by=WRITER)
+    state, (ranges, found) = consumer_state(stores.events()), stores._read()
+    partition_of = {int(message.key()): partition for partition, message in found}
+    stale = partition_of[ids[0]]
+    neighbours = {article_id for article_id in ids if partition_of[article_id] == stale}
+
+    result = stores.republish(routine=True, consumed=consumed(stores), partitions=[stale])
+    assert result.begins.keys() == {stale} and len(neighbours) < len(ids)
+    assert {int(event.subject) for event in stores.events(result)} == neighbours
+    stores.cut_log(result.begins)
+    assert {partition for partition, offsets in stores._read()[0].items() if offsets != ranges[partition]} == {stale}
+    assert (consumer_state(stores.events()), stores.fault()) == (state, "")
+
+
 def test_only_events_that_consumers_have_applied_are_marked_redundant(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     same, failed, differing, unread = (write(title) for title in ("same", "failed", "differing", "unread"))

@@ -1,8 +1,8 @@
 """`./board purge`: erase the remaining copies of deleted or overwritten texts from every file of the running board, Kafka's too.
 
 This module checks, locks and records each attempt in a `Record`; `Purge` does the erasing. `--job` is the periodic run, which
-purges only when there is something to erase. `--watch` starts that run whenever it is due, for Docker Compose, which lacks the
-supervisor process that otherwise does so.
+purges only when there is something to erase, and only the partitions that hold it. `--watch` starts that run whenever it is due,
+for Docker Compose, which lacks the supervisor process that otherwise does so.
 """
 
 import argparse
@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import NoReturn
 
 from confluent_kafka import KafkaException
-from redis import RedisError
 
 from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
@@ -24,7 +23,7 @@ from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.services import TOPICS
 from board_cli.terminal import Terminal
-from board_cli.upkeep.purging import cluster, reading, task
+from board_cli.upkeep.purging import cluster, reading
 from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
 
 WATCH_SECONDS = 5.0
@@ -80,7 +79,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         problem = history.problem or "it was interrupted"
         record.note(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
         _attempt(layout, record, terminal, is_job=is_job)
-    except (CliError, KafkaException, RedisError, OSError) as error:
+    except (CliError, KafkaException, OSError) as error:
         problem = _explain(error)
         # The retry pause counts from `tried_at`. Reset it, or a long attempt would be retried at once.
         record.note(replace(record.history(), tried_at=time.time(), problem=problem))
@@ -99,9 +98,11 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
         return
     # A purge removes the deletion events from Kafka. So if it fails halfway, only `is_needed` makes the next job purge again.
     record.note(replace(history, is_needed=True))
-    purge = Purge(layout, terminal)
-    with task.completing_waiting_tasks(layout):  # Afterwards, drops the purge tasks that an older release has queued.
-        purge.run()
+    purge = Purge(layout, terminal, is_selective=is_job and not history.is_needed)
+    purge.run()
+    from board_cli.upkeep.purging import task  # noqa: PLC0415 - Celery's libraries would take memory during the whole purge
+
+    task.drop_waiting_tasks(layout)  # An older release may have queued some.
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
     for line in purge.remains:  # The places that a purge cannot erase.
@@ -116,4 +117,4 @@ def _has_something_to_erase(layout: Layout) -> bool:
 def _explain(error: Exception) -> str:
     if isinstance(error, KafkaException):
         return f"a broker has refused or not answered: {error.args[0].str()}"
-    return f"Valkey has refused or not answered: {error}" if isinstance(error, RedisError) else str(error)
+    return str(error)

@@ -22,8 +22,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.securing import choice
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import check_brokers, check_data_directory
-from board_cli.startup.prepare import CLUSTER_FILE
+from board_cli.startup.preconditions import CLUSTER_FILE, check_brokers, check_data_directory
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import uploads

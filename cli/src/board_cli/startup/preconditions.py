@@ -9,8 +9,9 @@ from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
-from board_cli.startup.prepare import CLUSTER_FILE
 
+# Has the id of the cluster to which the data belongs. `layout.cluster_id_file` has the id for formatting new brokers.
+CLUSTER_FILE = "cluster-id"
 FREE_BYTES_MIN = 64 * 1024 * 1024
 DISK_HAS = "lost+found"  # The only entry of a newly formatted disk; a directory with just this counts as empty.
 

@@ -21,8 +21,9 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
-from board_cli.services import GROUPS, SERVICES, TOPICS, Service
+from board_cli.services import SERVICES, TOPICS, Service, dead_letter_topics
 from board_cli.startup import partition_recovery, partitions
+from board_cli.startup.preconditions import CLUSTER_FILE
 from board_cli.waiting import attempts, wait_until
 
 PARTITIONS = partitions.DEFAULT
@@ -36,17 +37,10 @@ REQUEST_TIMEOUT_SECONDS = 10
 CREATE_TIMEOUT_SECONDS = 15
 POLL_SECONDS = 0.05
 
-# Has the id of the cluster to which the data belongs. `layout.cluster_id_file` has the id for formatting new brokers.
-CLUSTER_FILE = "cluster-id"
-
 # A callback that is called during every wait, and raises an exception to cancel the step when the board must stop.
 Check = Callable[[], None]
 T = TypeVar("T")
 _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
-
-
-def dead_letter_topics() -> list[str]:
-    return [f"{topic}.{group}.dlt" for topic in TOPICS for group in GROUPS]
 
 
 def name_cluster(layout: Layout) -> None:

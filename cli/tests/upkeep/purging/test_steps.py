@@ -7,6 +7,8 @@ the line for `board status` and whether that is a fault.
 """
 
 import json
+import subprocess
+import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -15,12 +17,12 @@ from unittest.mock import MagicMock, Mock
 import pytest
 from board_cli.commands import purge
 from board_cli.deployment.layout import Layout
-from board_cli.deployment.purge_record import RETRY_SECONDS, Record
+from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
-from board_cli.upkeep.purging import reading, steps
+from board_cli.upkeep.purging import reading, steps, valkey
 from confluent_kafka import Message
 
 RUN = "2026-03-01T04:00:00.000Z"  # The id of a republish.
@@ -42,6 +44,80 @@ def test_deletions_and_logs_that_may_have_lost_them_need_a_purge(
 ) -> None:
     monkeypatch.setattr(reading, "records", lambda *_: [Message(value=json.dumps(event).encode())])
     assert reading.has_deletions("", {}) == is_needed
+
+
+def log_of(monkeypatch: pytest.MonkeyPatch, *events: tuple[str, int, str, str]) -> dict[tuple[str, int], range]:
+    """Replace the log by these events, each as (topic, partition, key, type), and return the ranges of its partitions."""
+    log = [
+        Message(topic=topic, partition=number, key=key.encode(), value=json.dumps({"type": kind}).encode())
+        for topic, number, key, kind in events
+    ]
+    monkeypatch.setattr(
+        reading, "records", lambda _, ranges: [item for item in log if (item.topic(), item.partition()) in ranges]
+    )
+    return {(topic, number): range(len(log)) for topic, number, _, _ in events}
+
+
+@pytest.mark.parametrize("kind", ["article.deleted", "article.updated", "article.hidden", "article.unliked", "article.decided"])
+def test_partitions_are_stale_if_they_have_a_deletion_or_its_key(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    ranges = log_of(
+        monkeypatch,
+        ("articles", 0, "7", "article.created"),  # This key has moved to partition 1.
+        ("articles", 1, "7", kind),
+        ("articles", 2, "8", "article.created"),
+        ("comments", 1, "7", "comment.created"),
+    )
+    assert reading.stale_partitions("", ranges) == {("articles", 0), ("articles", 1)}
+    monkeypatch.setattr(reading, "KEYS_MAX", 0)
+    assert reading.stale_partitions("", ranges) == ranges.keys()
+
+
+@pytest.mark.parametrize(("letters", "clean"), [(range(3, 3), {("articles", 1)}), (range(3, 4), set())])
+def test_no_partition_is_skipped_while_there_is_a_dead_letter(
+    letters: range, clean: set[tuple[str, int]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ranges = log_of(monkeypatch, ("articles", 0, "7", "article.deleted"), ("articles", 1, "8", "article.created"))
+    monkeypatch.setattr(steps, "Topics", lambda *_: None)
+    monkeypatch.setattr(steps.cluster, "ranges", lambda _, topics: ranges if topics == steps.TOPICS else {("dlt", 0): letters})
+    assert steps.Purge(Layout(tmp_path), Terminal())._clean_partitions() == clean
+
+
+def test_dead_letters_of_skipped_partitions_stay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such a letter can arrive during the purge. Without it, no later purge would repair what its consumer has missed."""
+    for name in ("Topics", "cluster", "reading", "files"):
+        monkeypatch.setattr(steps, name, MagicMock())
+    results = {
+        "_complete_deletions": {("articles", 0): 5, ("articles", 1): 5},
+        "_clean_partitions": {("articles", 1)},
+        "_republish": {("articles", 0): 6},
+        "_roll_letters": ({}, {}),
+    }
+    for name in (*results, "_wait_for_groups", "_cut", "_erase_in_services", "_erase_in_valkey"):
+        monkeypatch.setattr(steps.Purge, name, Mock(return_value=results.get(name, [])))
+    steps.Purge(Layout(tmp_path), Terminal(), is_selective=True).run()
+    steps.Purge._roll_letters.assert_called_once_with({("articles", 0): 6, ("articles", 1): 0})
+    assert steps.Purge._cut.call_args.args[0] == {("articles", 0): 6}
+
+
+@pytest.mark.parametrize(
+    ("is_job", "is_needed", "is_selective"), [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_only_the_job_skips_partitions_and_only_if_the_last_purge_has_left_nothing(
+    is_job: bool, is_needed: bool, is_selective: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (record := Record(tmp_path)).note(History(is_needed=is_needed))
+    monkeypatch.setattr(purge, "_has_something_to_erase", lambda _: True)
+    monkeypatch.setattr(purge, "Purge", Mock(side_effect=CliError("no further")))
+    with pytest.raises(CliError, match="no further"):
+        purge._attempt(Layout(tmp_path), record, Terminal(), is_job=is_job)
+    assert purge.Purge.call_args.kwargs == {"is_selective": is_selective}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("command", "unneeded"), [("purge", {"redis", "kombu"}), ("backup", {"confluent_kafka", "asyncio"})])
+def test_commands_load_no_library_that_they_do_not_need_beside_their_subprocesses(command: str, unneeded: set[str]) -> None:
+    program = f"import sys, board_cli.__main__, board_cli.commands.{command}; print(*sys.modules)"
+    assert not unneeded.intersection(subprocess.check_output([sys.executable, "-c", program], text=True).split())
 
 
 def test_deletions_cascade_from_accounts_to_posts_to_comments(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -79,8 +155,9 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
         erased.append(service.name)
         return {"remains": []}
 
-    for name in ("Topics", "cluster", "reading", "valkey"):
+    for name in ("Topics", "cluster", "reading"):
         monkeypatch.setattr(steps, name, MagicMock())
+    monkeypatch.setattr(valkey, "rewrite", Mock())
     for name, result in {"_complete_deletions": {}, "_republish": {}, "_wait_for_groups": {}, "_roll_letters": ({}, {})}.items():
         monkeypatch.setattr(steps.Purge, name, Mock(return_value=result))
     monkeypatch.setattr(steps.Purge, "_cut", Mock())
@@ -92,7 +169,7 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
         with pytest.raises(CliError, match="held by the slot standby"):
             purge._once(tmp_path, Terminal(), is_job=attempt == 2)
         assert record.due_at() == clock[0] + attempt * RETRY_SECONDS
-    assert set(erased) == SERVICES.keys() - {"article"} and steps.valkey.rewrite.called
+    assert set(erased) == SERVICES.keys() - {"article"} and valkey.rewrite.called
     assert not record.history().erased_until
     for text, is_fault in (findings[-1], record.finding()):  # The status during the retry, and after it.
         assert is_fault and "held by the slot standby" in text

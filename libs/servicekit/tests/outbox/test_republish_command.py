@@ -67,6 +67,15 @@ def test_json_has_the_progress_and_then_the_result() -> None:
     }
 
 
+def test_partition_option_is_accepted_only_with_routine(republish: Mock) -> None:
+    with pytest.raises(CommandError, match="'orders' is not allowed; a topic, a hyphen and a partition's number are"):
+        run("--routine", "--partition=orders")
+    with pytest.raises(CommandError, match=r"^--partition needs --routine"):
+        run("--partition=orders-1")
+    run("--routine", "--partition=new-orders-1", "--partition=t-0")
+    assert [made.kwargs["partitions"] for made in republish.call_args_list] == [[("new-orders", 1), ("t", 0)]]
+
+
 def test_consumed_option_is_accepted_only_with_routine(republish: Mock, tmp_path: Path) -> None:
     path = tmp_path / "consumed.json"
     with pytest.raises(CommandError, match=r"consumed\.json must list `ends` and `dead_letters`"):

@@ -1,4 +1,4 @@
-"""Reads the Kafka log for the purge, which erases deleted content: whether there is any, and which dead letters must stay."""
+"""Reads the Kafka log for the purge, which erases deleted content: where there is any, and which dead letters must stay."""
 
 import json
 
@@ -13,6 +13,9 @@ REPLACING = (".updated", ".deleted", ".hidden")
 # Marker events of `servicekit.upkeep.republishing`, in which a service resends its state. INCOMPLETE, or BEGAN with a "fault",
 # means that the log was lost, cut or refilled after a restore. Such a log may lack delete events, so it counts as having some.
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
+# These events start no purge, but leave with the next one: a withdrawn like names its member, and a decision has a reason.
+OBSOLETE = (".unliked", ".decided")
+KEYS_MAX = 10_000  # With deletions under more keys than this, every partition counts as stale.
 
 
 def has_deletions(bootstrap_servers: str, ranges: Ranges) -> bool:
@@ -23,12 +26,32 @@ def has_deletions(bootstrap_servers: str, ranges: Ranges) -> bool:
     return any(map(_replaces, records(bootstrap_servers, ranges)))
 
 
-def _replaces(message: Message) -> bool:
+def stale_partitions(bootstrap_servers: str, ranges: Ranges) -> set[tuple[str, int]]:
+    """Return the partitions that may hold deleted or replaced content in these ranges. Raises as `has_deletions` does."""
+    stale, keys = set(), set()
+    for message in records(bootstrap_servers, ranges):
+        if _replaces(message, REPLACING + OBSOLETE):
+            stale.add(_partition(message))
+            keys.add((message.topic(), message.key()))
+            if len(keys) > KEYS_MAX:
+                return set(ranges)
+    # A text has the same key as its deletion, but another partition if the key has moved, as after a lost partition history.
+    topics = {topic for topic, _ in stale}
+    others = {partition: offsets for partition, offsets in ranges.items() if partition[0] in topics and partition not in stale}
+    moved = (message for message in records(bootstrap_servers, others) if (message.topic(), message.key()) in keys)
+    return stale.union(map(_partition, moved))
+
+
+def _partition(message: Message) -> tuple[str, int]:
+    return str(message.topic()), message.partition() or 0
+
+
+def _replaces(message: Message, suffixes: tuple[str, ...] = REPLACING) -> bool:
     try:
         event = json.loads(message.value() or b"")
         if event["type"] == INCOMPLETE or (event["type"] == BEGAN and "fault" in event["data"]):
             return True
-        return bool(event["type"].endswith(REPLACING)) and not event.get("republished")
+        return bool(event["type"].endswith(suffixes)) and not event.get("republished")
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return False
 

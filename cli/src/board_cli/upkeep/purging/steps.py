@@ -18,10 +18,9 @@ from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
-from board_cli.services import SERVICES, TOPICS, Service
-from board_cli.startup.prepare import dead_letter_topics
+from board_cli.services import SERVICES, TOPICS, Service, dead_letter_topics
 from board_cli.terminal import Terminal
-from board_cli.upkeep.purging import cluster, files, reading, valkey
+from board_cli.upkeep.purging import cluster, files, reading
 from board_cli.upkeep.purging.cluster import Offsets
 from board_cli.upkeep.purging.topics import Topics
 from board_cli.upkeep.purging.waiting import Left, wait_for
@@ -33,10 +32,14 @@ DEAD_LETTERS_MAX = 100_000
 
 
 class Purge:
-    """One purge. If a step fails, `run` raises CliError, or the KafkaException, RedisError or OSError of the store concerned."""
+    """One purge. If a step fails, `run` raises CliError, or the KafkaException or OSError of the store concerned.
 
-    def __init__(self, layout: Layout, terminal: Terminal) -> None:
-        self._layout, self._terminal = layout, terminal
+    With `is_selective` it skips the partitions in which nothing was deleted or edited (ADR 0128). That is safe only after a purge
+    that has left nothing to erase, because a cut also removes the events that tell of deletions.
+    """
+
+    def __init__(self, layout: Layout, terminal: Terminal, *, is_selective: bool = False) -> None:
+        self._layout, self._terminal, self._is_selective = layout, terminal, is_selective
         self._servers = layout.bootstrap_servers
         self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
         # Whether content was deleted during this purge and the cut removed that event. The caller then schedules another purge.
@@ -48,23 +51,19 @@ class Purge:
         cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])  # Fails early unless all replicas are in sync.
         self._topics.restore_settings()  # A killed purge may have left topic settings changed.
         consumed_ends = self._complete_deletions()
+        skipped = self._clean_partitions() if self._is_selective else set()
         rolled_at = _now()
-        roll_ends = self._topics.roll(TOPICS)
-        cuts = self._republish(consumed_ends)
+        roll_ends = self._topics.roll(TOPICS, skipped)
+        cuts = self._republish(consumed_ends, skipped)
         # A new partition may have the marker of only one of its publishers, and a cut there would lose the other's events.
         if cuts.keys() - consumed_ends.keys():
             raise CliError("partitions were added during the purge, so nothing was cut; run it again")
         self._wait_for_groups(TOPICS)
         late_ranges = {key: range(consumed_ends[key], cut) for key, cut in cuts.items()}
         self.has_left_some = reading.has_deletions(self._servers, late_ranges)
-        letter_ends, letter_cuts = self._roll_letters(cuts)
+        letter_ends, letter_cuts = self._roll_letters(dict.fromkeys(skipped, 0) | cuts)
         self._cut({**cuts, **letter_cuts}, {**roll_ends, **letter_ends})
-        failures = self._erase_in_services(rolled_at)
-        env = self._layout.service_env(publishers()[0])  # Only for Valkey's address and password.
-        try:
-            valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
-        except CliError as error:
-            failures.append(str(error))
+        failures = self._erase_in_services(rolled_at) + self._erase_in_valkey()
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
         if containers.helm_release():
@@ -85,6 +84,22 @@ class Purge:
                 services_by_cause.setdefault(str(error).removeprefix(f"{service.name}: "), []).append(service.name)
         return [f"{', '.join(names)}: {cause}" for cause, names in services_by_cause.items()]
 
+    def _erase_in_valkey(self) -> list[str]:
+        """Have Valkey rewrite its files, and return the failure, if any."""
+        # redis-py takes 10 MB, so it is imported only now, when no process of a service runs beside this one.
+        from redis import RedisError  # noqa: PLC0415 - see above
+
+        from board_cli.upkeep.purging import valkey  # noqa: PLC0415 - see above
+
+        env = self._layout.service_env(publishers()[0])  # Only for Valkey's address and password.
+        try:
+            valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
+        except CliError as error:
+            return [str(error)]
+        except RedisError as error:
+            return [f"Valkey has refused or not answered: {error}"]
+        return []
+
     def _complete_deletions(self) -> Offsets:
         """Cascade deletions from accounts to posts to comments, and return the end offsets up to which that is done."""
         ends: dict[tuple[str, int], int] = {}
@@ -101,18 +116,30 @@ class Purge:
         wait_for(self._terminal, "waiting for the groups", partial(cluster.unread, self._servers, ends), STALL_SECONDS)
         return ends
 
-    def _republish(self, consumed_ends: Offsets) -> dict[tuple[str, int], int]:
+    def _clean_partitions(self) -> set[tuple[str, int]]:
+        """Return the partitions without deleted content. A dead letter rules out all: only a whole republish repairs its gap."""
+        if any(cluster.ranges(self._servers, dead_letter_topics()).values()):
+            return set()
+        ranges = cluster.ranges(self._servers, TOPICS)
+        return ranges.keys() - reading.stale_partitions(self._servers, ranges)
+
+    def _republish(self, consumed_ends: Offsets, skipped: Collection[tuple[str, int]]) -> dict[tuple[str, int], int]:
         """Republish the current state, and return where to cut each partition: at the earliest marker of its publishers.
 
         The file for --consumed lets the consumers skip state that they have: events before `consumed_ends`, except dead letters.
         """
+        wanted = [partition for partition in consumed_ends if partition not in skipped]
+        if not wanted:
+            return {}
         letters = records(self._servers, cluster.ranges(self._servers, dead_letter_topics()))
         origins = list(islice(filter(None, map(reading.origin, letters)), DEAD_LETTERS_MAX + 1))
         cuts: dict[tuple[str, int], int] = {}
         with tempfile.NamedTemporaryFile("w", prefix="board-consumed-", suffix=".json") as file:
             json.dump({"ends": [(*key, end) for key, end in consumed_ends.items()], "dead_letters": origins}, file)
             file.flush()
-            options = ("--consumed", file.name) if len(origins) <= DEAD_LETTERS_MAX else ()
+            options = ["--consumed", file.name] if len(origins) <= DEAD_LETTERS_MAX else []
+            if skipped:
+                options += [f"--partition={topic}-{number}" for topic, number in wanted]
             for service in publishers():
                 for topic, marker_offsets in republish_service(self._layout, service, "--routine", *options)["begins"].items():
                     for number, offset in marker_offsets.items():
@@ -129,6 +156,8 @@ class Purge:
 
     def _cut(self, cuts: Offsets, ends: Offsets) -> None:
         """Delete the records before `cuts`, and wait until no replica has a segment with records before `ends`."""
+        if not cuts:
+            return
         topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
         seconds = self._topics.deletion_seconds()
 

@@ -25,6 +25,11 @@ UNUSABLE = (TransportError,)  # A queue that cannot be used does not make a purg
 def completing_waiting_tasks(layout: Layout) -> Iterator[None]:
     """Run the block, which purges, and then remove the waiting tasks. They stay if the block raises an exception."""
     yield
+    drop_waiting_tasks(layout)
+
+
+def drop_waiting_tasks(layout: Layout) -> None:
+    """Remove the tasks that wait in the queue, if it exists."""
     options = {"priorities": False, "create": False, "send_timeout": TIMEOUT_SECONDS, "client_file": layout.client_file()}
     with suppress(*UNUSABLE), closing(Cluster(Options.parse(queues.url(layout.bootstrap_servers), options))) as cluster:
         queue = Queue(cluster, QUEUE)

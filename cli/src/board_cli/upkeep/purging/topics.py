@@ -8,7 +8,7 @@ and are restored even after a kill.
 import json
 import time
 import uuid
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -44,9 +44,9 @@ class Topics:
         self._bootstrap_servers, self._journal = bootstrap_servers, journal
         self._admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
 
-    def roll(self, topics: Collection[str]) -> dict[tuple[str, int], int]:
+    def roll(self, topics: Collection[str], skipped: Container[tuple[str, int]] = ()) -> dict[tuple[str, int], int]:
         """Start a new segment on every replica, at or after the current end offsets, and return those offsets."""
-        ends = {key: end for key, end in cluster.ends(self._bootstrap_servers, topics).items() if end}
+        ends = {key: end for key, end in cluster.ends(self._bootstrap_servers, topics).items() if end and key not in skipped}
         if ends:
             with self._set({topic for topic, _ in ends}, "segment.ms", SEGMENT_MS):
                 time.sleep(SEGMENT_MS / 1000 + SPREAD_SECONDS)

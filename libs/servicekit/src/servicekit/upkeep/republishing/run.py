@@ -10,14 +10,14 @@ writes. A killed run needs no cleanup: a begin mark without an end mark is ignor
 
 import sqlite3
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from confluent_kafka import KafkaException
 from django.db import Error, OperationalError
-from django.db.models import Max
+from django.db.models import Max, Model
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
@@ -76,12 +76,14 @@ def republish(
     accept_loss: bool = False,
     progress: Progress = lambda done, total: None,
     consumed: bulk.Consumed | None = None,
+    partitions: Container[Partition] | None = None,
 ) -> Result:
     """Republish this service. Raises RepublishFailed if it is refused or cannot finish. `progress` may raise to abort it.
 
     A `routine` run is one for a purge, and refuses to repair a fault. If it is given `consumed` (how far consumers have read),
-    events that consumers have already applied bypass the outbox, which is faster (see `bulk`). After the database was lost, a
-    republish would delete the rows that only the log still has, so it is refused without `accept_loss`.
+    events that consumers have already applied bypass the outbox, which is faster (see `bulk`). If it is given `partitions`, only
+    they get marks, and only the rows that their events mention are published. After the database was lost, a republish would
+    delete the rows that only the log still has, so it is refused without `accept_loss`.
     """
     publisher = configured_publisher()
     if publisher is None:
@@ -93,7 +95,8 @@ def republish(
             is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
             if (standing.fault and routine) or (is_only_copy and not accept_loss):
                 raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
-            return _Run(publisher, examiner, summary, progress).run(standing, consumed if routine else None)
+            run = _Run(publisher, examiner, summary, progress, partitions if routine else None)
+            return run.run(standing, consumed if routine else None)
     except KafkaException as error:
         raise RepublishFailed(f"the brokers at {bootstrap_servers()}: {error.args[0].str()}") from error
     except sqlite3.Error as error:
@@ -103,8 +106,11 @@ def republish(
 
 
 class _Run:
-    def __init__(self, publisher: Publisher, examiner: Examiner, summary: Summary, progress: Progress) -> None:
+    def __init__(
+        self, publisher: Publisher, examiner: Examiner, summary: Summary, progress: Progress, only: Container[Partition] | None
+    ) -> None:
         self._publisher, self._examiner, self._summary, self._progress = publisher, examiner, summary, progress
+        self._only = only  # the partitions to republish, or None for all
         self._result = Result(publisher.source, now())
         self._producer = make_producer()
         self._done = self._total = 0
@@ -136,7 +142,12 @@ class _Run:
     def _mark(self, mark_type: str) -> dict[Partition, int]:
         fault_field = {"fault": self._result.fault} if self._result.fault else {}
         mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **fault_field)
-        return marks.write(self._producer, self._examiner.topic_ids, mark)
+        partitions = [partition for partition in self._examiner.topic_ids if self._only is None or partition in self._only]
+        return marks.write(self._producer, partitions, mark)
+
+    def _models(self, table: Table) -> Sequence[type[Model]]:
+        """Return the models whose rows are all published. Single partitions need only the rows that their events mention."""
+        return table.models if self._only is None else ()
 
     def _advance(self, count: int) -> None:
         self._done += count
@@ -151,7 +162,7 @@ class _Run:
                 partition: range(ranges[partition].start, max(ranges[partition].stop, begin))
                 for partition, begin in self._result.begins.items()
             }
-            rows = sum(model._default_manager.count() for table in self._publisher.tables for model in table.models)
+            rows = sum(model._default_manager.count() for table in self._publisher.tables for model in self._models(table))
             self._total = rows + sum(map(len, ranges.values()))
             with closing(records(consumer, ranges)) as log_records:
                 for partition, message in log_records:
@@ -187,7 +198,7 @@ class _Run:
         last_id = 0
         while True:
             candidates = set(self._summary.ids(table, last_id, size))
-            for model in table.models:
+            for model in self._models(table):
                 candidates.update(
                     model._default_manager.filter(pk__gt=last_id).order_by("pk").values_list("pk", flat=True)[:size]
                 )

@@ -2,11 +2,11 @@
 
 By default it repairs a disagreement, such as a lost log or a restored database. `--routine` repairs nothing: it repeats the
 state so that older records can be deleted from the log. `--consumed` names a file with the offsets that the consumers have
-applied, so that they can skip unchanged state. `--check` only compares log and database.
+applied, so that they can skip unchanged state, and `--partition` limits the run. `--check` only compares log and database.
 """
 
 import json
-from argparse import ArgumentParser
+from argparse import ArgumentParser, ArgumentTypeError
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from confluent_kafka import KafkaException
 from django.core.management.base import BaseCommand, CommandError
 
 from servicekit.consuming.log_ends import TopicMissing
+from servicekit.consuming.positions import Partition
 from servicekit.envelope import format_time
 from servicekit.management.progress import ProgressLines
 from servicekit.outbox import position_table, refusals, tasks
@@ -23,6 +24,14 @@ from servicekit.upkeep.republishing.bulk import Consumed
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.run import RepublishFailed, Result, republish
 from servicekit.upkeep.republishing.tables import configured_publisher
+
+
+def topic_and_number(text: str) -> Partition:
+    """argparse type: a partition in Kafka's notation, such as article-topic-2."""
+    topic, _, number = text.rpartition("-")
+    if not (topic and number.isdecimal()):
+        raise ArgumentTypeError(f"{text!r} is not allowed; a topic, a hyphen and a partition's number are")
+    return topic, int(number)
 
 
 class Command(BaseCommand):
@@ -35,11 +44,16 @@ class Command(BaseCommand):
         mode.add_argument("--routine", action="store_true", help="only if log and database agree")
         mode.add_argument("--accept-loss", action="store_true", help="even if the log is all that is left of a lost database")
         parser.add_argument("--consumed", type=Path, metavar="FILE", help="with --routine: what the consumers have, and may skip")
+        parser.add_argument(
+            "--partition", type=topic_and_number, action="append", metavar="TOPIC-N", help="with --routine: only this; repeatable"
+        )
         parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["consumed"] and not options["routine"]:
             raise CommandError("--consumed needs --routine: after a repair, the consumers must apply every event")
+        if options["partition"] and not options["routine"]:
+            raise CommandError("--partition needs --routine: a repair must publish every row")
         if options["check"]:
             self._check()
             # Also print the errors that block a whole topic in the outbox, for `board status` when it cannot reach the workers.
@@ -53,7 +67,11 @@ class Command(BaseCommand):
         progress = ProgressLines(self.stdout, is_wanted=options["json"])
         try:
             result = republish(
-                routine=options["routine"], accept_loss=options["accept_loss"], progress=progress, consumed=consumed
+                routine=options["routine"],
+                accept_loss=options["accept_loss"],
+                progress=progress,
+                consumed=consumed,
+                partitions=options["partition"],
             )
         except RepublishFailed as error:
             raise CommandError(str(error)) from error
