@@ -64,6 +64,9 @@ def test_purge_erases_deleted_pictures_and_a_backup_restores_them(tmp_path: Path
         board.made("article", "DELETE", f"articles/{article}")
         board.must("purge")
         assert [f"/pictures/{path.name}" for path in (tmp_path / "first/uploads").rglob("*.jpg")] == [kept["url"]]
+        next((tmp_path / "first/uploads").rglob("*.jpg")).unlink()
+        incomplete = board.run("backup", str(tmp_path / "incomplete.zip"))
+        assert incomplete.returncode == 3 and Path(kept["url"]).name in incomplete.stderr
     EmbeddedBoard(tmp_path / "second").must("restore", str(tmp_path / "backup.zip"))
     with embedded_board(tmp_path / "second", brokers=1) as restored:
         assert shows_scene(opened(get(restored, kept).content)) and get(restored, deleted).ok

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import psycopg
 import pytest
@@ -26,7 +27,9 @@ from board_cli.__main__ import main
 from board_cli.deployment import containers, first_location, lock
 from board_cli.deployment.layout import Layout
 from board_cli.services import SERVICES
+from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive
+from board_cli.upkeep.backups import databases as dumping
 from peers.postgresql import PostgresMissing, postgresql
 from promises import stored
 from promises.stored import TESTDATA
@@ -151,6 +154,23 @@ def test_a_backup_of_sqlite_is_of_one_moment_and_has_no_sent_event(tmp_path: Pat
     assert path.stat().st_mode & 0o777 == 0o600
     events = members(path)["databases/article.jsonl"].partition(b'"outbox_event"')[2].partition(b'{"table"')[0].splitlines()[1:]
     assert events and all(b',"turns",' in line for line in events)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+@pytest.mark.parametrize("can_fork", [True, False])
+def test_a_reader_loads_its_service_only_when_its_turn_has_come(
+    can_fork: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    unpack("format-2", tmp_path / "data")
+    if not can_fork:
+        monkeypatch.setattr(dumping.ForkServer, "fork", Mock(side_effect=ChildProcessError))
+    with dumping.readers(Layout(tmp_path / "data"), [SERVICES["web"]]) as readers:
+        (reader,) = dumping.take_snapshots(readers)
+        libraries = Path(f"/proc/{reader._process.pid}/maps")
+        assert isinstance(reader._process, subprocess.Popen) != can_fork and "confluent_kafka" not in libraries.read_text()
+        assert uploads.required(reader) == set()
+        assert "confluent_kafka" in libraries.read_text() and "psycopg" not in libraries.read_text()
+        assert b'{"table":"outbox_event"' in b"".join(reader.dump(Mock()))
 
 
 @pytest.mark.soak

@@ -1,14 +1,14 @@
 """`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not.
 
-Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database. The "dumper" says which uploads the
-database refers to (`uploads.required`), and streams them if they are in an S3 bucket.
+Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database, and web's also says which uploads its
+rows refer to. When they have ended, a "dumper" streams the uploads if they are in an S3 bucket.
 """
 
 import argparse
 import os
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
@@ -39,13 +39,13 @@ def run(arguments: argparse.Namespace) -> int:
         _check_board(layout)
         with ExitStack() as stack:
             write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
-            readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in _owners(layout)]
-            dumper = stack.enter_context(uploads.started(layout, uploads.bucket_of(layout), "dump"))
+            readers = stack.enter_context(databases.readers(layout, _owners(layout)))
             progress = stack.enter_context(terminal.progress())
             missing_uploads = set[str]()  # `_members` fills it, and `archive.write` then lists it in the archive's manifest.
-            archive.write(write, _members(layout, readers, dumper, missing_uploads, progress), missing_uploads)
+            members = stack.enter_context(closing(_members(layout, readers, missing_uploads, progress)))
+            archive.write(write, members, missing_uploads)
             # A missing file that the database still refers to is lost. Other missing files were deleted during the backup.
-            is_lost = bool(missing_uploads and missing_uploads & uploads.required(dumper))
+            is_lost = bool(missing_uploads and missing_uploads & _required_now(layout))
     except OSError as error:  # The message names the user's file rather than its temporary draft.
         place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
         raise CliError(
@@ -86,29 +86,37 @@ def _check_board(layout: Layout) -> None:
 
 
 def _members(
-    layout: Layout, readers: list[databases.Database], dumper: databases.Database, missing: set[str], progress: Progress
-) -> Members:
+    layout: Layout, readers: list[databases.Database], missing: set[str], progress: Progress
+) -> Generator[tuple[str, Iterator[bytes]], None, None]:
     """Yield the name and content of each member of the archive, and leave the names of absent uploads in `missing`.
 
     Files are read after the databases' snapshot, so every upload that a row names exists, unless it has been deleted.
     """
     tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
-    snapshots = databases.take_snapshots(readers)
-    missing.update(uploads.required(dumper))  # Every upload counts as missing until it has been yielded.
-    for reader in snapshots:
+    # Web, which has the keys and the uploads, needs the most memory. It comes last, when the other readers have ended.
+    for reader in sorted(databases.take_snapshots(readers), key=lambda reader: SERVICES[reader.name].keys):
+        if SERVICES[reader.name].keys:
+            missing.update(uploads.required(reader))  # Every upload counts as missing until it has been yielded.
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
         # Leave out the file that names the S3 bucket: a restored board must not use the bucket of its original.
         key_files = _files(archive.KEYS, directory, progress)
         yield from ((name, content) for name, content in key_files if name != str(uploads_record.FILE))
-    if uploads.bucket_of(layout):
-        files = progress.track(uploads.dump(dumper), total=len(missing) or None, description=archive.UPLOADS)
-    else:
-        files = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
-    for name, content in files:
-        if not name.startswith(EXPORTS):
-            missing.discard(name)
-            yield name, content
+    with ExitStack() as stack:
+        if bucket := uploads.bucket_of(layout):
+            dumper = stack.enter_context(uploads.started(layout, bucket, "dump"))
+            files = progress.track(uploads.dump(dumper), total=len(missing) or None, description=archive.UPLOADS)
+        else:
+            files = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
+        for name, content in files:
+            if not name.startswith(EXPORTS):
+                missing.discard(name)
+                yield name, content
+
+
+def _required_now(layout: Layout) -> set[str]:
+    with uploads.started(layout, uploads.bucket_of(layout), "dump") as dumper:
+        return uploads.required(dumper)
 
 
 def _report(progress: Progress, task: TaskID, done: int, total: int) -> None:

@@ -36,7 +36,7 @@ ARGUMENTS_START, ARGUMENTS_END = 45, 46
 
 @dataclass(frozen=True)
 class ForkRequest:
-    """A request to fork, sent as JSON together with the file descriptors for input, output and the reply.
+    """A request to fork, sent as JSON together with the file descriptors for input, output, errors and the reply.
 
     `command` is Python, then a script or PROGRAM, then the arguments.
     """
@@ -81,15 +81,15 @@ def serve(requests: socket.socket) -> ForkRequest | None:
     """Fork for each request. Return the request in the forked process, and None in the server when the socket closes."""
     supervisor = os.getppid()
     while True:
-        text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 3)  # Three descriptors: stdin, output and reply.
+        text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 4)  # stdin, stdout, stderr and the reply.
         if not text:
             return None
         request = ForkRequest(**json.loads(text))
-        stdin, output, reply = descriptors
+        stdin, output, errors, reply = descriptors
         if _fork_orphan():  # True only in the new process.
             os.setsid()
             die_with_parent(supervisor)()  # Builds a `preexec_fn`, and runs it at once.
-            _become(request, stdin, output)
+            _become(request, stdin, output, errors)
             # If the supervisor has timed out and started the process otherwise, this write fails, which ends the duplicate.
             os.write(reply, str(os.getpid()).encode())
             os.close(reply)
@@ -111,13 +111,11 @@ def _fork_orphan() -> bool:
     return True
 
 
-def _become(request: ForkRequest, stdin: int, output: int) -> None:
+def _become(request: ForkRequest, stdin: int, output: int, errors: int) -> None:
     """Set up the streams, directory and environment as exec would. `random` reseeds itself after a fork."""
-    os.dup2(stdin, sys.stdin.fileno())
-    os.close(stdin)
-    os.dup2(output, sys.stdout.fileno())
-    os.dup2(output, sys.stderr.fileno())
-    os.close(output)
+    for descriptor, stream in ((stdin, sys.stdin), (output, sys.stdout), (errors, sys.stderr)):
+        os.dup2(descriptor, stream.fileno())
+        os.close(descriptor)
     os.chdir(request.cwd)
     os.environ.clear()
     os.environ.update(request.env)

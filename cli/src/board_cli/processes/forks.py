@@ -45,7 +45,7 @@ class ForkServer:
             raise
         self.has_worked = False  # Whether it has forked a process yet.
 
-    def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked:
+    def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None, errors: IO[bytes] | None = None) -> Forked:
         """Fork a process that runs the script of `spec`. Raises OSError if the server has died, or does not respond in time."""
         command = spec.command if spec.command[0] == sys.executable else (sys.executable, *spec.command)
         request = json.dumps(asdict(fork_server.ForkRequest(list(command), str(spec.cwd), spec.env))).encode()
@@ -53,7 +53,8 @@ class ForkServer:
         # The forked process writes its pid into the pipe. `adopting` makes the supervisor its parent (a Linux subreaper).
         with open(read_end, "rb", buffering=0) as reply, parenthood.adopting():
             with open(write_end, "wb"), open(os.devnull, "rb") as null:  # Closing our write end lets the read see EOF.
-                socket.send_fds(self._socket, [request], [null.fileno() if stdin is None else stdin, output.fileno(), write_end])
+                streams = [null.fileno() if stdin is None else stdin, output.fileno(), (errors or output).fileno()]
+                socket.send_fds(self._socket, [request], [*streams, write_end])
             self._wait(reply)
             if not (pid := reply.read()):
                 raise ChildProcessError("it made no copy")

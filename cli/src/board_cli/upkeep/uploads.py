@@ -27,7 +27,7 @@ def bucket_of(layout: Layout) -> str:  # `bucket_of_shell` reads the environment
 
 @contextmanager
 def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.Database]:
-    """Run `manage.py uploads` during the block. This forks, so call it before starting a thread or a progress bar."""
+    """Run `manage.py uploads` during the block."""
     web = next(service for service in SERVICES.values() if service.keys)  # Only web has the token keys.
     env = uploads_record.aws_variables(layout.data) | {uploads_record.VARIABLE: uploads_record.location(layout.data, bucket)}
     with databases.started(layout, web, "uploads", *arguments, env=env) as process:
@@ -78,7 +78,7 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
 
 
 def required(dumper: databases.Database) -> set[str]:
-    """Return the files that the database's rows refer to now, named as in a backup archive."""
+    """Return the files that the database's rows refer to, named as in a backup archive. Web's reader answers this too."""
     dumper.send(b"required\n")
     return {f"{UPLOADS}/{name}" for name in json.loads(dumper.line())}
 

@@ -3,19 +3,28 @@
 `dump_rows` first prints `ready`, or `empty` if the database was never migrated. It then obeys one command per line: `hold` blocks
 writers and takes a snapshot (`held` or `busy`), `release` unblocks them (`released`, or `late` if the hold had timed out), and
 `dump` prints the snapshot's rows. The subprocesses die with this process.
+
+All readers of a backup must run at once to take snapshots of one moment. To keep that small, they are forks of one process that
+has imported Django, and each loads its service's code only when its rows are wanted.
 """
 
 import json
+import os
 import subprocess
+import sys
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
 from typing import IO
 
 from board_cli.deployment import containers
-from board_cli.deployment.layout import Layout
+from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
-from board_cli.processes.parenthood import die_with_parent
+from board_cli.processes import fork_server
+from board_cli.processes.forks import ForkServer
+from board_cli.processes.launching import Forked, launch
+from board_cli.processes.parenthood import can_adopt, die_with_parent
 from board_cli.services import Service
 from board_cli.upkeep.backups.archive import CHUNK_BYTES
 from board_cli.waiting import attempts
@@ -28,12 +37,22 @@ COMPOSE_REMEDIES = {
     "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
 }
 KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
+# What the readers of a backup share. The rules of `board_cli.deployment.preloaded` apply.
+READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.management.commands.dump_rows")
+
+
+class _PipedFork(Forked):
+    """A forked process with pipes, like those of `subprocess.Popen`."""
+
+    def __init__(self, pid: int, stdin: IO[bytes], stdout: IO[bytes]) -> None:
+        super().__init__(pid)
+        self.stdin, self.stdout = stdin, stdout
 
 
 class Database:
     """A running `manage.py dump_rows`, `load_rows` or `uploads`. Its methods raise CliError with its message if it fails."""
 
-    def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
+    def __init__(self, service: Service, process: "subprocess.Popen[bytes] | _PipedFork", errors: IO[bytes]) -> None:
         assert process.stdin is not None and process.stdout is not None
         self.name = service.name
         self.subject = f"the database of {service.name}"  # How error messages name it.
@@ -98,7 +117,7 @@ class Database:
 
 @contextmanager
 def started(layout: Layout, service: Service, *arguments: str, env: dict[str, str] | None = None) -> Iterator[Database]:
-    """Run the service's manage.py during the block. This forks, so call it before starting a thread or a progress bar."""
+    """Run the service's manage.py during the block."""
     with tempfile.TemporaryFile() as errors:
         process = subprocess.Popen(
             layout.manage(*arguments),
@@ -108,7 +127,7 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
             stdout=subprocess.PIPE,
             stderr=errors,
             start_new_session=True,  # Ctrl-Z must not suspend it while it blocks the database's writers.
-            preexec_fn=die_with_parent(),  # noqa: PLW1509
+            preexec_fn=die_with_parent(),  # noqa: PLW1509 - it takes no lock
         )
         try:
             yield Database(service, process, errors)
@@ -116,6 +135,48 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
             process.kill()
             with suppress(BrokenPipeError), process:  # closes its pipes, and waits for it
                 pass
+
+
+@contextmanager
+def readers(layout: Layout, services: Iterable[Service]) -> Iterator[list[Database]]:
+    """Run each service's `manage.py dump_rows` during the block. They are forked where the platform allows it."""
+    command = (sys.executable, *fork_server.PROGRAM, *READER_MODULES)
+    spec = ProcessSpec("fork server", command, Path("/"), layout.python_env(), stage=0, port=0)
+    with ExitStack() as stack:
+        if can_adopt():
+            # If the server fails, its output is not needed: the reader then starts as a new program, and reports the cause.
+            with (
+                open(os.devnull, "wb") as null,
+                closing(ForkServer(lambda: None, lambda stdin: launch(spec, null, stdin=stdin))) as server,
+            ):
+                databases = [stack.enter_context(_forked_reader(layout, service, server)) for service in services]
+        else:
+            databases = [stack.enter_context(started(layout, service, "dump_rows")) for service in services]
+        yield databases
+
+
+@contextmanager
+def _forked_reader(layout: Layout, service: Service, server: ForkServer) -> Iterator[Database]:
+    directory, env = layout.service_directory(service), layout.service_env(service)
+    spec = ProcessSpec(service.name, layout.manage("dump_rows"), directory, env, stage=0, port=0)
+    with ExitStack() as stack:
+        (its_input, orders), (responses, its_output) = _pipe(stack), _pipe(stack)
+        errors = stack.enter_context(tempfile.TemporaryFile())
+        try:
+            with its_input, its_output:
+                process = _PipedFork(server.fork(spec, its_output, its_input.fileno(), errors).pid, orders, responses)
+        except OSError:
+            database = stack.enter_context(started(layout, service, "dump_rows"))
+        else:
+            database = Database(service, process, errors)
+            stack.callback(database.kill)
+        yield database
+
+
+def _pipe(stack: ExitStack) -> tuple[IO[bytes], IO[bytes]]:
+    """Return the ends for reading and for writing. The latter has no buffer, so closing it cannot raise BrokenPipeError."""
+    read_end, write_end = os.pipe()
+    return stack.enter_context(open(read_end, "rb")), stack.enter_context(open(write_end, "wb", buffering=0))
 
 
 def take_snapshots(databases: list[Database]) -> list[Database]:

@@ -6,25 +6,40 @@ import os
 import sys
 from importlib import import_module
 from importlib.util import find_spec
+from typing import Any
 
 from servicekit.runtime import heap
 
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
 LONG_RUNNING_COMMANDS = {"web", "worker", "jobs", "all_in_one"}
+# Backups and purges run these beside the whole board, so their memory decides how small a server can be.
+UPKEEP_COMMANDS = {"purge", "republish", "uploads"}
+# The REST framework imports these if it can, for model fields, a test client and its HTML pages. Together they take 12 MB.
+REST_FRAMEWORK_EXTRAS = ("django.contrib.postgres", "requests", "markdown", "pygments")
+
+
+def _import_without(module: str, *optional: str) -> None:
+    """Import a module as if these optional libraries were not installed. Others can still import them afterwards."""
+    hidden: dict[str, Any] = dict.fromkeys(set(optional) - sys.modules.keys())  # An entry None makes the import fail.
+    sys.modules.update(hidden)
+    try:
+        import_module(module)
+    finally:
+        for name in hidden:
+            del sys.modules[name]
 
 
 def _import_redis_without_opentelemetry() -> None:
     """redis-py imports OpenTelemetry's SDK wherever it is installed, as in the images. That takes 2 MB and 70 ms."""
     is_wanted = "opentelemetry" in sys.modules or any(name.startswith("OTEL_") and value for name, value in os.environ.items())
-    if is_wanted or find_spec("opentelemetry") is None:
-        return
-    # With this entry the import raises ImportError, which redis-py expects of an optional library.
-    sys.modules["opentelemetry"] = None  # type: ignore[assignment]
-    try:
-        import_module("redis")
-    finally:
-        del sys.modules["opentelemetry"]
+    if not is_wanted and find_spec("opentelemetry") is not None:
+        _import_without("redis", "opentelemetry")
+
+
+def import_rest_framework_without_extras() -> None:
+    """Call this before `django.setup`, in a command that serves no request."""
+    _import_without("rest_framework.compat", *REST_FRAMEWORK_EXTRAS)
 
 
 def main(settings_module: str) -> None:
@@ -35,9 +50,14 @@ def main(settings_module: str) -> None:
     atexit.register(gc.freeze)
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()
-    _import_redis_without_opentelemetry()
-    from django.core.management import execute_from_command_line  # noqa: PLC0415 - with the new threshold
+    from django.core import management  # noqa: PLC0415 - with the new threshold
 
     if preloading := sys.modules.get("servicekit.runtime.preloading"):  # Only a fork server imports it.
         preloading.restart_if_settings_differ()
-    execute_from_command_line(sys.argv)
+    if sys.argv[1:] == ["dump_rows"]:  # It loads the apps itself, when its turn in the backup has come.
+        management.load_command_class("servicekit", "dump_rows").run_from_argv(sys.argv)
+        return
+    _import_redis_without_opentelemetry()
+    if UPKEEP_COMMANDS.intersection(sys.argv[1:2]):
+        import_rest_framework_without_extras()
+    management.execute_from_command_line(sys.argv)
