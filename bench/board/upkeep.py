@@ -2,6 +2,7 @@
 
 CPU time is that of the command and of all the board's processes, until the consumers have read what the command published. Memory
 is the peak of the command's largest process. Two posts a second are written during a backup, a republish and a purge.
+Before each purge one post is deleted. `purge --job` is the periodic purge, which copies only that post's partition.
 """
 
 import random
@@ -21,8 +22,9 @@ from board_cli.clients.people import log_in
 from board_cli.commands.seed import import_records
 from board_cli.sample.history import EPOCH_MS, LOW_BITS, Record
 from board_cli.sample.texts import chosen, comments, names, posts
-from board_cli.services import GROUPS
+from board_cli.services import GROUPS, TOPICS
 from board_cli.terminal import Terminal
+from board_cli.upkeep.purging import cluster
 from running_board import EmbeddedBoard, embedded_board
 
 from bench.harness.usage import cpu_seconds
@@ -30,12 +32,14 @@ from bench.report.table import Figures
 
 TITLE = "Upkeep"
 SIZES = (4_000, 40_000)
-COMMANDS = ("backup", "restore", "republish", "purge", "verify")
+JOB = "purge --job"
+COMMANDS = ("backup", "restore", "republish", "purge", JOB, "verify")
 WITH_CONCURRENT_WRITES = ("backup", "republish", "purge")
 BOUNDS = {
     **{f"{command}: growth of CPU per post": 1.25 for command in COMMANDS},
     **{f"{command}: growth of memory": 1.25 for command in COMMANDS if command != "verify"},
     **{f"{command}: writes refused": 0.0 for command in WITH_CONCURRENT_WRITES},
+    f"{JOB}: records written, x a whole purge": 1 / 3,  # One of three partitions, in one of the topics.
     "verify: CPU per post, ms": 3.8,
 }
 # One import is one transaction, and has a time limit.
@@ -73,6 +77,9 @@ def measure(sizes: Sequence[int]) -> Figures:
         figures[f"{command}: growth of memory"] = after["memory, MB"] / before["memory, MB"]
         if command in WITH_CONCURRENT_WRITES:
             figures[f"{command}: writes refused"] += before["writes refused"]
+    # This would be 1 if the cost followed the deletions alone (ADR 0128).
+    figures[f"{JOB}: growth of CPU for one deletion"] = figures[f"{JOB}: growth of CPU per post"] * sizes[1] / sizes[0]
+    figures[f"{JOB}: records written, x a whole purge"] = large[JOB]["records written"] / large["purge"]["records written"]
     return figures
 
 
@@ -101,13 +108,19 @@ def wait_for_consumers(board: EmbeddedBoard) -> None:
     assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
 
 
+def log_end(board: EmbeddedBoard) -> int:
+    """Return how many records were ever written to the event topics."""
+    return sum(cluster.ends(board.bootstrap_servers, TOPICS).values())
+
+
 def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
     """Run one command on a board of `size` posts, and return its duration, CPU time and memory."""
     archive = board.layout.data.with_name(f"{size}.backup")
     arguments = {"backup": [str(archive)], "restore": [str(archive), "--data", str(archive.with_suffix(".restored"))]}
     (token,) = log_in(board.layout, "writer").values()
     headers = {"Authorization": f"Bearer {token}"}
-    if command == "purge":
+    is_purge, end_before = command in ("purge", JOB), log_end(board)
+    if is_purge:
         erased = board.ask("article", "POST", "articles", {"board_id": "1", "title": "지울 글", "content": ""}, headers=headers)
         board.ask("article", "DELETE", f"articles/{erased.json()['id']}", headers=headers).raise_for_status()
     # A restore does not use the running board.
@@ -115,12 +128,14 @@ def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
     figures: Figures = {}
     cpu_before, began = cpu_seconds(pids), time.monotonic()
     with writing(board, headers, figures) if command in WITH_CONCURRENT_WRITES else nullcontext():
-        command_line = [sys.executable, "-S", "-c", MEASURED, *board.command(command, *arguments.get(command, []))]
+        command_line = [sys.executable, "-S", "-c", MEASURED, *board.command(*command.split(), *arguments.get(command, []))]
         cpu, kibibytes = map(float, subprocess.check_output(command_line, env=board.environment).split())
     figures["seconds"] = time.monotonic() - began
     wait_for_consumers(board)
     figures["CPU per post, ms"] = (cpu + cpu_seconds(pids) - cpu_before) / size * 1000
     figures["memory, MB"] = kibibytes * 1024 / 1e6
+    if is_purge:
+        figures["records written"] = log_end(board) - end_before
     Terminal().say(f"{command} at {size} posts: " + "; ".join(f"{name} {value:.2f}" for name, value in figures.items()))
     return figures
 
