@@ -244,7 +244,7 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     for command in (restore, move):
         command.add_argument("--reuse-bucket", action="store_true", help="accept a prefix that has pictures already")
     purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
-    purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
+    purge.add_argument("--job", action="store_true", help="as the periodic job: only where anything was deleted or edited")
     purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # for the periodic purge under Compose
 
 

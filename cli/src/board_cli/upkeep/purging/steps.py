@@ -1,8 +1,8 @@
 """Runs a purge, which erases deleted content: it republishes the current state, and cuts the older records from the log.
 
-To republish, each service writes a marker event to every partition and then its whole state. To roll is to start a new segment,
-and to cut is to delete the records before an offset. A topic is cut only at the marker of a complete republish that the consumer
-groups have read. Every step is idempotent, so the next purge completes a killed one, and erases what was deleted meanwhile.
+To republish, each service writes a marker event to each partition and then that partition's state. To roll is to start a new
+segment, and to cut is to delete the records before an offset. A partition is cut only at the marker of a complete republish that
+the groups have read. Every step is idempotent, so the next purge completes a killed one, and erases later deletions too.
 """
 
 import json
