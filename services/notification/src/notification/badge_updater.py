@@ -31,7 +31,8 @@ ALIVE_SECONDS = 12  # A heartbeat expires in Valkey after this time.
 RETRY_SECONDS = 1.0
 # The consumer counts as behind if a partition's lag exceeds LAG_MAX records, or if it reports no progress for this long.
 LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
-PAUSE_SECONDS = 0.1  # The pause after an update, so that a burst of changes is published as one batch.
+# The pause after an update. It can be short, because the consumer already collects the events of a burst into batches.
+PAUSE_SECONDS = 0.02
 # The interval of the full comparison. It catches changes without an event: expired rows, and writes that Valkey lost in a crash.
 COMPARE_SECONDS = 600.0
 
