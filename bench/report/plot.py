@@ -17,6 +17,7 @@ THEME = {
 WIDTH, HEIGHT = 760, 420
 # The library has no logarithmic scale, so it gets the logarithms of the values and of these ticks.
 TICKS = [log10(step) + power for power in range(-2, 6) for step in (1, 2, 5)]
+MARGIN = 0.05
 
 
 def latency_against_load(title: str, outcomes: Outcomes) -> bytes:
@@ -28,13 +29,13 @@ def latency_against_load(title: str, outcomes: Outcomes) -> bytes:
     for side, colour in COLOURS.items():
         for share, dashes in DASHES.items():
             values = [log10(statistics.median(outcomes[side].values(LOAD_LATENCY.format(share, load)))) for load in LOAD_PERCENTS]
-            name = f"{side} p{share}" + ("" if dashes == "none" else " (dashed)")
+            name = f"{side.removeprefix('Apache ')} p{share}" + ("" if dashes == "none" else " (dashed)")
             chart.add_line([*zip(LOAD_PERCENTS, values, strict=True)], name=name, stroke_color=colour, stroke_dasharray=dashes)
             heights += values
     low, high = max(tick for tick in TICKS if tick <= min(heights)), min(tick for tick in TICKS if tick > max(heights))
     chart.add_x_scale(0, 100)
     chart.add_x_axis(LOAD_PERCENTS, lambda load, *_: f"{load} %", "offered load, as a share of Kafka's maximum")
-    chart.add_y_scale(low, high)
+    chart.add_y_scale(low - MARGIN, high + MARGIN)
     chart.add_y_axis([tick for tick in TICKS if low <= tick <= high], lambda tick, *_: f"{10**tick:g}", "ms (logarithmic)")
     svg = io.StringIO()
     chart.to_svg(svg, WIDTH, HEIGHT)
