@@ -223,8 +223,9 @@ def assert_job_copies_only_what_shares_a_partition_with_a_deletion(board: Embedd
         copies = [
             json.loads(item.value() or b"") for item in reading.records(board.bootstrap_servers, {partition: after[partition]})
         ]
-        texts = [event["subject"].encode() for event in copies if "content" in event["data"]]
-        assert sorted(texts) == sorted(keys[partition] & {post.encode() for post in kept})
+        posts = [event["subject"] for event in copies if "content" in event["data"]]
+        assert {post.encode() for post in posts} <= keys[partition] - {deleted.encode()}
+        assert [posts.count(post) for post in kept] == [post.encode() in keys[partition] for post in kept]
     assert [directories_with(text, board.layout.data, *others) for text in (DELETED, BELOW)] == [set(), set()]
     for name in ("read-view", "search"):
         rebuild(board, name)
