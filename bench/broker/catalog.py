@@ -320,7 +320,7 @@ MEASUREMENTS = {
     "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
     "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
-    "encoded-requests": Measurement(encoded, setups=(1,), has_warm_up_round=True),
+    "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), has_warm_up_round=True),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),

@@ -94,7 +94,8 @@ BOUNDS: dict[Setup, Bounds] = {
 }
 # The figures that are compared with each baseline, and the upper bound of the ratio if it has one.
 BASELINES: dict[str, dict[str, float | None]] = {
-    FLOOR: dict.fromkeys(("acknowledged p50, ms", "produce 1 kB, MB/s", "produce 100 B, MB/s")),
+    FLOOR: {"acknowledged p50, ms": None}
+    | {f"produce {size}{how}, MB/s": None for how in ("", " encoded in advance") for size in ("1 kB", "100 B")},
     EARLIER: dict.fromkeys(("acknowledged p50, ms", "produced to consumed p50, ms"), 1.0),
 }
 # Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
