@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from board_cli.deployment.layout import HOST, Layout, ProcessSpec
 from board_cli.processes.child import Child
 from board_cli.services import SERVICES, Service
-from board_cli.startup import prepare
+from board_cli.startup import prepare, stores
 from board_cli.startup.preconditions import check_data_directory
 from hosts.network import Host, Network
 from running_board import NO_LIMITS, RunningBoard
@@ -78,13 +78,13 @@ class BoardOnHosts(RunningBoard):
     def __enter__(self) -> "BoardOnHosts":
         try:
             check_data_directory(self.layout)
-            prepare.name_cluster(self.layout)
+            stores.name_cluster(self.layout)
             specs = self.layout.processes()
             self._start([spec for spec in specs if spec.stage == 0])
-            prepare.make_keys(self.layout, lambda: None)
+            stores.make_keys(self.layout, lambda: None)
             for service in SERVICES.values():
                 if service.database:
-                    prepare.migrate(self.layout, service, lambda: None)
+                    stores.migrate(self.layout, service, lambda: None)
             wait_until(lambda: self.cluster().alive == self.layout.broker_ids, "all brokers serve")
             prepare.create_topics(self.bootstrap_servers, lambda: None, classic_queues=[], is_stopped=True)
             self._start([replace(spec, env=spec.env | self._environment) for spec in specs if spec.stage > 0])

@@ -15,7 +15,7 @@ from board_cli.clients.people import ensure_board, log_in, make_staff
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
-from board_cli.startup.prepare import make_keys, migrate
+from board_cli.startup.stores import make_keys, migrate
 
 WEB = next(service for service in SERVICES.values() if service.keys)  # Only the web service has the signing keys.
 SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji', password='long enough', address='127.0.0.1')"

@@ -18,7 +18,7 @@ import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.services import GROUPS, SERVICES, TOPICS
-from board_cli.startup import prepare
+from board_cli.startup import prepare, stores
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 from tinykraft.testing import BrokerThread, Cluster
@@ -150,11 +150,11 @@ def test_other_cluster_is_rejected_unless_a_republish_is_pending(tmp_path: Path)
 
 def test_cluster_id_for_several_brokers_is_generated_once(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
-    prepare.name_cluster(layout)
+    stores.name_cluster(layout)
     name = layout.cluster_id_file.read_text().strip()
     # As Kafka's random-uuid: 16 bytes, base64 without padding.
     assert len(base64.urlsafe_b64decode(name + "==")) == 16
-    prepare.name_cluster(layout)
+    stores.name_cluster(layout)
     assert layout.cluster_id_file.read_text().strip() == name
     brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
     assert [spec.env["CLUSTER_ID"] for spec in brokers] == [name] * 3
@@ -162,14 +162,14 @@ def test_cluster_id_for_several_brokers_is_generated_once(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize("layout", [{"brokers": 1}, {"external_broker": "kafka.example:9092"}])
 def test_no_cluster_id_is_generated_for_a_single_or_external_broker(tmp_path: Path, layout: dict[str, Any]) -> None:
-    prepare.name_cluster(Layout(tmp_path, **layout))
+    stores.name_cluster(Layout(tmp_path, **layout))
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.full
 def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> None:
     for _ in range(2):
-        prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
+        stores.migrate(Layout(tmp_path), SERVICES["article"], go_on)
     database = sqlite3.connect(tmp_path / "article" / "db.sqlite3")
     tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
     database.close()
@@ -181,25 +181,25 @@ def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> Non
 def test_failed_migration_is_reported_with_its_output(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
     with pytest.raises(CliError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
-        prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
+        stores.migrate(Layout(tmp_path), SERVICES["article"], go_on)
 
 
 def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> None:
     began = time.monotonic()
     with pytest.raises(Stop):
-        prepare.migrate(Layout(tmp_path), SERVICES["article"], stop)
+        stores.migrate(Layout(tmp_path), SERVICES["article"], stop)
     assert time.monotonic() - began < 10
 
 
 @pytest.mark.full
 def test_keys_are_created_once_and_only_web_gets_the_private_ones(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
-    prepare.make_keys(layout, go_on)
+    stores.make_keys(layout, go_on)
     files = [layout.public_key_file, *layout.private_key_files.values()]
     before = [path.read_bytes() for path in files]
     assert all(before)
     assert [path.stat().st_mode & 0o077 for path in layout.private_key_files.values()] == [0, 0]
-    prepare.make_keys(layout, go_on)
+    stores.make_keys(layout, go_on)
     assert [path.read_bytes() for path in files] == before
     knowing = [name for name, service in SERVICES.items() if layout.private_key_files.keys() & layout.service_env(service).keys()]
     assert knowing == ["web"]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
-from board_cli.startup import feature_levels, prepare
+from board_cli.startup import feature_levels, prepare, stores
 from board_cli.supervisor import supervisor
 from tinykraft.testing.ports import free_ports
 
@@ -60,8 +60,8 @@ class FakeLayout(Layout):
 
 
 def main() -> int:
-    prepare.make_keys = lambda *arguments: None
-    prepare.migrate = lambda *arguments: None
+    stores.make_keys = lambda *arguments: None
+    stores.migrate = lambda *arguments: None
     prepare.create_topics = lambda *arguments, **options: None
     prepare.spread_leaders = lambda *arguments: None
     feature_levels.raise_levels = lambda *arguments: None

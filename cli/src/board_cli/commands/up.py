@@ -159,9 +159,9 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
     log_path = layout.log_directory / "supervisor.log"
     # --without-link keeps the secret setup link out of the supervisor's log; this process prints the link instead.
     command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
+    command += ["--low-memory" if layout.low_memory else "--no-low-memory"]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
     command += [] if requested is None else ["--secure" if requested else "--no-secure"]
-    command += ["--low-memory" if layout.low_memory else "--no-low-memory"]
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # Append mode, because `./board purge` truncates the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)

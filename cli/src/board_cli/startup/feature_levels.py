@@ -12,7 +12,7 @@ from collections.abc import Callable
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.installation import PROGRAM, tinykraft
-from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS, Check
+from board_cli.startup.steps import REQUEST_TIMEOUT_SECONDS, Check
 from board_cli.waiting import attempts
 
 # Features are raised one by one, because `--release-version` on Apache Kafka also raises some that cannot be downgraded.

@@ -1,13 +1,10 @@
-"""Creates the token keys, database tables and Kafka topics before the services start. Each step is idempotent.
+"""Creates and checks the Kafka topics and the cluster before the services start. Each step is idempotent.
 
 "The history" is the topic that tells the producers (outbox relays) from when on each number of partitions applies, so that adding
 partitions moves no key; see `partitions`. Periodic jobs are queued through Kafka's share groups (KIP-932); on a cluster without
 them, each service has a "classic queue" instead, which is a plain topic.
 """
 
-import base64
-import tempfile
-import uuid
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from typing import TypeVar
@@ -19,11 +16,10 @@ from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.child import LOG_TAIL_LINES
-from board_cli.processes.launching import Fork, launch
-from board_cli.services import SERVICES, TOPICS, Service, dead_letter_topics
+from board_cli.services import SERVICES, TOPICS, dead_letter_topics
 from board_cli.startup import partition_recovery, partitions
 from board_cli.startup.preconditions import CLUSTER_FILE
+from board_cli.startup.steps import POLL_SECONDS, REQUEST_TIMEOUT_SECONDS, Check
 from board_cli.waiting import attempts, wait_until
 
 PARTITIONS = partitions.DEFAULT
@@ -32,22 +28,10 @@ REPLICAS = 3
 RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 # Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
-MANAGE_TIMEOUT_SECONDS = 120
-REQUEST_TIMEOUT_SECONDS = 10
 CREATE_TIMEOUT_SECONDS = 15
-POLL_SECONDS = 0.05
 
-# A callback that is called during every wait, and raises an exception to cancel the step when the board must stop.
-Check = Callable[[], None]
 T = TypeVar("T")
 _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
-
-
-def name_cluster(layout: Layout) -> None:
-    """Choose the id of a cluster of several brokers, once: before the first of them formats its directory."""
-    if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
-        cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-        layout.cluster_id_file.write_text(cluster_id + "\n")
 
 
 def create_topics(
@@ -279,36 +263,3 @@ def _wait(future: "Future[T]", check: Check) -> T:
     while not wait([future], POLL_SECONDS).done:
         check()
     return future.result()
-
-
-def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
-    """Create missing keys for signing and verifying tokens."""
-    if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
-        return
-    for service in SERVICES.values():
-        if service.keys:
-            layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
-            _manage(layout, service, check, fork, "keys")
-
-
-def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
-    (layout.data / service.name).mkdir(parents=True, exist_ok=True)
-    _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
-
-
-def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:
-    """Run a service's manage.py. Raises CliError if it fails or times out."""
-    what = f"manage.py {arguments[0]} of {service.name}"
-    with tempfile.TemporaryFile() as output:
-        process = launch(layout.manage_process(service, what, *arguments), output, fork)
-        try:
-            if not wait_until(lambda: process.poll() is not None, MANAGE_TIMEOUT_SECONDS, POLL_SECONDS, check):
-                raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
-        finally:
-            if process.poll() is None:
-                process.kill()
-                process.wait()
-        if process.returncode != 0:
-            output.seek(0)
-            lines = output.read().decode(errors="replace").strip().splitlines()
-            raise CliError("\n    ".join([f"{what} failed:", *lines[-LOG_TAIL_LINES:]]))

@@ -13,7 +13,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import HOST, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
-from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS
+from board_cli.startup.steps import REQUEST_TIMEOUT_SECONDS
 
 # A value that no real port base has. It means that the log may have old and new addresses, as after an interrupted start.
 MIXED = 0

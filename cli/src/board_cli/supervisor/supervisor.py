@@ -9,7 +9,6 @@ in another process; it may "hold" a child, which is then not restarted. `Members
 
 import contextlib
 import errno
-import gc
 import os
 import signal
 import socket
@@ -29,8 +28,9 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
-from board_cli.startup import feature_levels, prepare, quorum_addresses
+from board_cli.startup import feature_levels, quorum_addresses, stores
 from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
+from board_cli.startup.steps import Say, run_in_fork
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.purge_timer import Timer
@@ -47,8 +47,6 @@ FAILED_STARTS_MAX = 3
 BACKOFF_FIRST_SECONDS = 0.5
 BACKOFF_MAX_SECONDS = 10.0
 HEALTHY_SECONDS = 30.0  # A child that lived this long is restarted with the first back-off.
-
-Say = Callable[[str], None]
 
 
 class Stopped(Exception):
@@ -91,7 +89,6 @@ class Supervisor:
             drill_lock.end(self.layout)  # A drill may have outlived an earlier supervisor.
             drill_lock.restore_dead(self.layout)  # Undoes the changes that a killed drill has left.
             self._start()
-            gc.collect()  # This frees Kafka clients, with their threads, that an exception has kept alive.
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
@@ -126,7 +123,7 @@ class Supervisor:
         """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self.layout)
         self._security.prepare()  # Writes the secrets of a secured board.
-        prepare.name_cluster(self.layout)
+        stores.name_cluster(self.layout)
         quorum_addresses.before_start(self.layout)
         self._membership = self.layout.membership
         first_location.note(self.layout.data, self.layout.port_base)  # Lets a later start recognise a copied directory.
@@ -143,22 +140,21 @@ class Supervisor:
                     self.say(f"starting {child.spec.name}")
                     self._start_child(child)
             if stage == 0:
-                prepare.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
+                stores.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
                 # This must follow `make_keys`, because the Django settings read the keys.
                 self._forks.prepare([child.spec for child in self.children if child.spec.stage > 0])
                 for service in SERVICES.values():
                     if service.database:
                         self.say(f"migrating {service.name}")
-                        prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
+                        stores.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
             self._wait_ready()
             if stage == 0:
-                self._security.admit(self.raise_if_stopped)  # Grants or checks the ACLs.
-                self._create_topics()
-                prepare.check_cluster(self.layout)
+                self.say(f"creating topics on {self.layout.bootstrap_servers}")
+                run_in_fork(self._set_up_cluster, self.raise_if_stopped, self.say)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
-        prepare.spread_leaders(self.layout, self.raise_if_stopped)
+        run_in_fork(self._spread_leaders, self.raise_if_stopped, self.say)
         if self.layout.republish_marker.exists():  # After a restore, the log is refilled from the databases.
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
@@ -194,15 +190,23 @@ class Supervisor:
         self.state.processes = [child.state for child in self.children]
         self._save()
 
-    def _create_topics(self) -> None:
+    def _set_up_cluster(self, say: Say) -> None:
         """Create the topics. Only an external cluster may lack share groups, and then queues jobs in plain topics."""
+        from board_cli.startup import prepare  # noqa: PLC0415 - only the forked process should load Kafka's client
+
         servers = self.layout.bootstrap_servers
-        self.say(f"creating topics on {servers}")
+        self._security.admit(self.raise_if_stopped)  # Grants or checks the ACLs.
         queue_topics = queues.classic_topics(servers) if self.layout.external_broker else []
-        prepare.create_topics(servers, self.raise_if_stopped, self.say, queue_topics, is_stopped=True)
+        prepare.create_topics(servers, self.raise_if_stopped, say, queue_topics, is_stopped=True)
         self._security.admit(self.raise_if_stopped)  # Rights on the new topics could not be checked before they existed.
         if queue_topics:
-            self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
+            say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
+        prepare.check_cluster(self.layout)
+
+    def _spread_leaders(self, say: Say) -> None:
+        from board_cli.startup import prepare  # noqa: PLC0415 - as in `_set_up_cluster`
+
+        prepare.spread_leaders(self.layout, self.raise_if_stopped)
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""

@@ -1,0 +1,55 @@
+"""Creates the cluster's id, the token keys and the database tables in the data directory. Each step is idempotent."""
+
+import base64
+import tempfile
+import uuid
+
+from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
+from board_cli.processes.child import LOG_TAIL_LINES
+from board_cli.processes.launching import Fork, launch
+from board_cli.services import SERVICES, Service
+from board_cli.startup.steps import POLL_SECONDS, Check
+from board_cli.waiting import wait_until
+
+MANAGE_TIMEOUT_SECONDS = 120
+
+
+def name_cluster(layout: Layout) -> None:
+    """Choose the id of a cluster of several brokers, once: before the first of them formats its directory."""
+    if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
+        cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        layout.cluster_id_file.write_text(cluster_id + "\n")
+
+
+def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
+    """Create missing keys for signing and verifying tokens."""
+    if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
+        return
+    for service in SERVICES.values():
+        if service.keys:
+            layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
+            _manage(layout, service, check, fork, "keys")
+
+
+def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
+    (layout.data / service.name).mkdir(parents=True, exist_ok=True)
+    _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
+
+
+def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:
+    """Run a service's manage.py. Raises CliError if it fails or times out."""
+    what = f"manage.py {arguments[0]} of {service.name}"
+    with tempfile.TemporaryFile() as output:
+        process = launch(layout.manage_process(service, what, *arguments), output, fork)
+        try:
+            if not wait_until(lambda: process.poll() is not None, MANAGE_TIMEOUT_SECONDS, POLL_SECONDS, check):
+                raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
+        finally:
+            if process.poll() is None:
+                process.kill()
+                process.wait()
+        if process.returncode != 0:
+            output.seek(0)
+            lines = output.read().decode(errors="replace").strip().splitlines()
+            raise CliError("\n    ".join([f"{what} failed:", *lines[-LOG_TAIL_LINES:]]))
