@@ -106,23 +106,7 @@ def build_parser() -> argparse.ArgumentParser:
             )
         return command
 
-    up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
-    up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
-    up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
-    up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
-    up.add_argument(
-        "--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers to begin with (default {BROKERS})"
-    )
-    up.add_argument(
-        "--secure",
-        action=argparse.BooleanOptionalAction,
-        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
-    )
-    up.add_argument(
-        "--low-memory",
-        action=argparse.BooleanOptionalAction,
-        help="run each service as one process, to fit into 512 MB (default: on with less than 768 MB of memory)",
-    )
+    _add_up_command(add)
     add("down", "End the board that runs on the data directory.")
     add("status", "Show every process; exit status 0 only when everything is healthy.")
     add(
@@ -162,6 +146,26 @@ def _describe_commands(summaries: dict[str, str]) -> str:
         for name in names:
             lines += textwrap.wrap(f"  {name:<16}{summaries[name]}", width, subsequent_indent=" " * 18, break_on_hyphens=False)
     return "\n".join(lines)
+
+
+def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
+    up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
+    up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
+    up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
+    up.add_argument(
+        "--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers to begin with (default {BROKERS})"
+    )
+    up.add_argument(
+        "--secure",
+        action=argparse.BooleanOptionalAction,
+        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
+    )
+    up.add_argument(
+        "--low-memory",
+        action=argparse.BooleanOptionalAction,
+        help="run each service as one process, to fit into 512 MB (default: on with less than 768 MB of memory)",
+    )
 
 
 def _add_brokers_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
