@@ -40,3 +40,11 @@ def test_hosts_are_separated_by_commas(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_log_level_is_case_insensitive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "debug")
     assert logging.getLevelName(loaded()["LOGGING"]["root"]["level"]) == logging.DEBUG
+
+
+@pytest.mark.parametrize(("image", "wait_ms"), [("", 500), ("board/broker", 4000), ("apache/kafka:4.3.1", 500)])
+def test_long_polls_are_the_default_only_with_our_brokers_under_compose(
+    monkeypatch: pytest.MonkeyPatch, image: str, wait_ms: int
+) -> None:
+    monkeypatch.setenv("BOARD_COMPOSE_BROKER_IMAGE", image)
+    assert loaded()["KAFKA_FETCH_WAIT_MS"] == wait_ms

@@ -16,6 +16,7 @@ turns into one row for each member. A "cause" is what a notification is about, s
 import threading
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from django.test import Client
@@ -93,6 +94,16 @@ def test_followers_are_notified_once_despite_an_edit_a_republish_and_a_rebuild(b
     ]
     board.leave(JUN)
     assert not Follow.objects.exists() and not Broadcast.objects.exists()
+
+
+def test_each_kind_of_broadcast_wakes_the_fan_out(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    monkeypatch.setattr("servicekit.outbox.idling._idling.wake", wake := Mock())
+    board.comment(CHULSU, post)
+    assert wake.call_count == 1
+    client_of(MINJI, staff=True).put(f"/v1/notices/{post}")
+    assert wake.call_count == 2
 
 
 def test_notice_reaches_every_member_once_and_does_not_delay_other_notifications(
