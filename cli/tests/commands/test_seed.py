@@ -110,6 +110,29 @@ def test_seed_reports_an_unreachable_service(run: Callable[[FakeServices, list[s
         run(board, [])
 
 
+@pytest.mark.parametrize(
+    ("low_memory", "expected"), [(False, ["start"] * 3 + ["end"] * 3), (True, ["start", "end"] * 3)], ids=["usual", "low memory"]
+)
+def test_imports_run_together_except_in_low_memory_mode(
+    low_memory: bool, expected: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    steps: list[str] = []
+
+    class FakeProcess:
+        returncode = 0
+
+        def __init__(self, *arguments: Any, **options: Any) -> None:
+            steps.append("start")
+
+        def communicate(self, timeout: float) -> tuple[str, None]:
+            steps.append("end")
+            return "", None
+
+    monkeypatch.setattr(seed.subprocess, "Popen", FakeProcess)
+    seed.import_records(Layout(tmp_path, low_memory=low_memory), {"articles": [], "comments": [], "views": []})
+    assert steps == expected
+
+
 @pytest.mark.full
 def test_failed_import_is_reported_with_the_services_message(tmp_path: Path) -> None:
     """This runs the real import command against a database without tables."""

@@ -64,7 +64,15 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
-    """Run `manage.py import_articles` and the other imports at the same time. Raises CliError if one fails or times out."""
+    """Run `manage.py import_articles` and the other imports. Raises CliError if one fails or times out.
+
+    They run at the same time, except in low-memory mode, which has room for only one more process.
+    """
+    for batch in [{noun: found} for noun, found in records.items()] if layout.low_memory else [records]:
+        _import_together(layout, batch)
+
+
+def _import_together(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
     running = []
     for noun, found in records.items():
         service = SERVICES[OWNERS[noun]]

@@ -13,8 +13,8 @@ from servicekit.runtime import heap
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
 LONG_RUNNING_COMMANDS = {"web", "worker", "jobs", "all_in_one"}
-# Backups and purges run these beside the whole board, so their memory decides how small a server can be.
-UPKEEP_COMMANDS = {"purge", "republish", "uploads"}
+# Backups, purges and `./board seed` run these beside the whole board, so their memory decides how small a server can be.
+UPKEEP_COMMANDS = {"purge", "republish", "uploads", "import_articles", "import_comments", "import_views"}
 # The REST framework imports these if it can, for model fields, a test client and its HTML pages. Together they take 12 MB.
 REST_FRAMEWORK_EXTRAS = ("django.contrib.postgres", "requests", "markdown", "pygments")
 
