@@ -9,7 +9,6 @@ import io
 import json
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 from urllib.parse import unquote_to_bytes
 
@@ -22,6 +21,7 @@ from servicekit.rest.server import WEB_BODY_BOUNDS
 from servicekit.telemetry.middleware import count_request
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
+from board_web.elastic_threads import ElasticThreads
 
 T = TypeVar("T")
 REQUESTS_MAX = 32  # The default number of threads, and so of concurrent requests.
@@ -41,7 +41,7 @@ class RequestThreads:
 
     def __init__(self, application: WsgiApplication, threads: int = REQUESTS_MAX) -> None:
         self._application = application
-        self._threads = ThreadPoolExecutor(threads, thread_name_prefix="request")
+        self._threads = ElasticThreads(threads, "request")
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:

@@ -6,7 +6,7 @@ The individual API calls are in `board.py`.
 import json
 import logging
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
@@ -26,6 +26,7 @@ from servicekit.telemetry import tracing
 from board_web.accounts import keys
 from board_web.accounts.models import User
 from board_web.clients import reader
+from board_web.elastic_threads import ElasticThreads
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -39,7 +40,7 @@ FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
 _http = urllib3.PoolManager(num_pools=8, maxsize=CONNECTIONS, block=False, retries=False, timeout=TIMEOUT)
-_threads = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="upstream")
+_threads = ElasticThreads(CONNECTIONS, "upstream")
 _breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 
 
