@@ -7,19 +7,26 @@ from functools import wraps
 from typing import ParamSpec, TypeVar
 
 from cachetools import LRUCache, cached
+from django.conf import settings
 
 P = ParamSpec("P")
 Text = TypeVar("Text", bound=str)
 # The cache's approximate overhead for one entry.
 ENTRY_BYTES = 300
+LOW_MEMORY_DIVISOR = 8  # Full caches would otherwise take a ninth of the smallest server.
+
+
+def capacity(bytes_max: int) -> int:
+    """Return the size of a cache in this process: `bytes_max`, or a part of it in low-memory mode."""
+    return bytes_max // LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else bytes_max
 
 
 def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:
-    """Like `functools.lru_cache`, but results and arguments together take at most `bytes_max`."""
+    """Like `functools.lru_cache`, but results and arguments together take at most `capacity(bytes_max)`."""
 
     def decorate(function: Callable[P, Text]) -> Callable[P, Text]:
         # cachetools measures only values, so each value carries a size that includes its key.
-        @cached(LRUCache(bytes_max, getsizeof=lambda entry: entry[1]), lock=threading.Lock())
+        @cached(LRUCache(capacity(bytes_max), getsizeof=lambda entry: entry[1]), lock=threading.Lock())
         def weighed(*args: P.args, **options: P.kwargs) -> tuple[Text, int]:
             result = function(*args, **options)
             return result, ENTRY_BYTES + _size((result, args, tuple(options.values())))

@@ -7,6 +7,7 @@ that all services share, such as COMMON_APPS and PUBLIC_URL, the address at whic
 import hashlib
 import os
 import secrets
+import sys
 import tempfile
 from pathlib import Path
 
@@ -78,6 +79,7 @@ DATABASES = {"default": environment.database()}
 OUTBOX_CREATES_TOPICS = False
 REPUBLISH = "board_web.republishing.PUBLISHER"  # Describes how to publish the database's state to Kafka again.
 QUEUE = "web-jobs"  # The Celery queue.
+LOW_MEMORY = sys.argv[1:2] == ["all_in_one"]  # That command is for machines with little memory, so its caches are smaller.
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
@@ -113,7 +115,7 @@ PASSWORD_HASHERS = ["board_web.accounts.hashers.Argon2"]
 AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "board_web.accounts.passwords.UnlikeTheName"},
     {"NAME": "board_web.accounts.passwords.MinimumLength"},
-    {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
+    {"NAME": "board_web.accounts.passwords.Uncommon"},
 ]
 LOGIN_URL = "/login"
 PASSWORD_RESET_TIMEOUT = 24 * 3600  # The texts of pages and mails repeat this duration.

@@ -1,7 +1,7 @@
 """Property tests of the Markdown renderer: no word is lost, and both the work and the HTML grow linearly with the text.
 
 `soak_after(n, seeds)` leaves all seeds but the first n to the soak tier. A text that would take more than its budget of work is
-shown as plain text. The last test covers `memoized`, the renderer's cache.
+shown as plain text. The last tests cover `memoized`, the renderer's cache.
 """
 
 import random
@@ -141,6 +141,18 @@ def test_text_over_its_rendering_budget_is_shown_as_plain_text() -> None:
 def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
     html = render("- 사과\n" * 500 + "\n| 가 | 나 |\n|-|-|\n" + "| 1 | 2 |\n" * 500 + "\n" + "https://a.kr/docs에서 " * 500)
     assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)
+
+
+@pytest.mark.parametrize(("low_memory", "call_count"), [(False, 1), (True, 2)])
+def test_memoized_cache_is_smaller_in_low_memory_mode(low_memory: bool, call_count: int, settings: Any) -> None:
+    settings.LOW_MEMORY, calls = low_memory, []
+
+    @memoized(100_000)
+    def large_text() -> str:
+        calls.append(None)
+        return "x" * 50_000
+
+    assert large_text() == large_text() and len(calls) == call_count
 
 
 def test_memoized_cache_stays_within_its_byte_limit() -> None:

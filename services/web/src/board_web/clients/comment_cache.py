@@ -13,6 +13,7 @@ from cachetools import LRUCache
 from board_web.accounts.models import User
 from board_web.clients.http import ask
 from board_web.clients.schemas import ThreadPage
+from board_web.memoize import capacity
 
 CACHE_BYTES = 4 << 20
 GROWTH = 4  # Parsed JSON takes about this many times the memory of its text.
@@ -25,7 +26,7 @@ class _Entry:
     size: int
 
 
-_cache = LRUCache[tuple[Any, ...], _Entry](CACHE_BYTES, getsizeof=lambda entry: entry.size)
+_cache = LRUCache[tuple[Any, ...], _Entry](capacity(CACHE_BYTES), getsizeof=lambda entry: entry.size)
 _lock = threading.Lock()
 
 
@@ -40,6 +41,6 @@ def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> ThreadPage
         cached = _Entry(response.headers.get("ETag", ""), response.body, size)
         with _lock:
             _cache.pop(key, None)
-            if cached.tag and size <= CACHE_BYTES:
+            if cached.tag and size <= _cache.maxsize:
                 _cache[key] = cached
     return {**cached.page, "items": [item.copy() for item in cached.page["items"]]}
