@@ -47,7 +47,7 @@ class MemoryGroup:
 
     def limit(self, megabytes: int) -> None:
         memory, swap = ("memory.limit_in_bytes", "memory.swappiness") if self.is_v1 else ("memory.max", "memory.swap.max")
-        (self.path / memory).write_text(str(megabytes * 10**6))
+        (self.path / memory).write_text(str(megabytes << 20))  # As in the size of a server, or in `docker run --memory`.
         if (self.path / swap).exists():  # A kernel without swap may lack the file.
             (self.path / swap).write_text("0")
 

@@ -164,7 +164,7 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument(
         "--low-memory",
         action=argparse.BooleanOptionalAction,
-        help="run each service as one process, to fit into 512 MB (default: on with less than 768 MB of memory)",
+        help="run each service as one process, which takes less memory (default: on with less than 768 MB of memory)",
     )
 
 

@@ -1,4 +1,4 @@
-"""`manage.py all_in_one` runs the commands `web`, `worker` and `jobs` in one process, which takes half of their memory.
+"""`manage.py all_in_one` runs the commands `web`, `worker` and `jobs` in one process, which takes less memory.
 
 Each part keeps its own port for health checks and for metrics. The server has the main thread and handles the signals. If another
 part ends, the whole process ends with status 1, so that its supervisor restarts it.
@@ -75,8 +75,8 @@ class Command(BaseCommand):
 
     def _start_worker(self, parts: ExitStack, options: dict[str, Any]) -> None:
         worker = make_worker()
-        sources = {"readiness": readiness(worker.problems), "lag": ConsumerLag(worker.subscriptions())}
-        parts.enter_context(observed("worker", options["worker_metrics"], **sources))
+        lag = ConsumerLag(worker.subscriptions())
+        parts.enter_context(observed("worker", options["worker_metrics"], readiness=readiness(worker.problems), lag=lag))
         parts.enter_context(worker.running(options["host"], options["worker_port"]))
         self._end_with("worker", worker.wait)
 
