@@ -18,7 +18,7 @@ class MinimumLength(MinimumLengthValidator):
 
 
 class Uncommon(CommonPasswordValidator):
-    """Reads Django's list of 20,000 common passwords at each check, which takes 4 ms. Django would keep it, in 3 MB."""
+    """Reads Django's list of 20,000 common passwords at each check, which takes 7 ms. Django would keep it, in 1.6 MB."""
 
     def __init__(self) -> None:
         pass

@@ -33,7 +33,8 @@ def attach(image: Image.Image) -> None:
     length = math.prod(image.size) * PIXEL_BYTES
     if image.mode in MODES and length >= MAPPED_BYTES_MIN and (memory := _mapped_file(length)) is not None:
         # This is what `Image.frombuffer` calls. That function copies the mode RGB, and cannot be the target of a decoder.
-        image.im = Image.core.map_buffer(memory, image.size, "raw", 0, (image.mode, image.width * PIXEL_BYTES, 1))
+        layout = image.mode, image.width * PIXEL_BYTES, 1  # The mode, the bytes of a row, and top to bottom.
+        image.im = Image.core.map_buffer(memory, image.size, "raw", 0, layout)  # type: ignore[attr-defined]
 
 
 def _mapped_file(length: int) -> mmap.mmap | None:
