@@ -338,13 +338,16 @@ def test_follower_with_a_full_disk_leaves_the_isr_without_failing_writes(machine
     assert machines[follower].fatal == []
 
 
-def test_idle_nodes_fetch_less_often_from_the_quorum_and_stay_up_to_date() -> None:
-    machines = Machines()
+@pytest.mark.parametrize("timeout_ms", ["2000", "700"])
+def test_idle_nodes_fetch_less_often_from_the_quorum_and_stay_up_to_date(timeout_ms: str) -> None:
+    machines = Machines(metadata_max_idle_interval_ms="10000", controller_quorum_request_timeout_ms=timeout_ms)
     machines.start()
     controller = machines.controller
     drivers = [machines[node_id].broker.driver for node_id in IDS]
     for driver in drivers:
         driver.is_idle = lambda: True
+    epoch = drivers[0].core.epoch
     machines.run(10_000)
+    assert drivers[0].core.epoch == epoch
     assert {parked.fetch.max_wait_ms for parked in machines[controller].broker.driver.core.leader.parked.values()} == {750}
     assert machines.controller == controller and all(driver.is_up_to_date(8000) for driver in drivers)

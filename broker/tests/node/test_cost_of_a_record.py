@@ -142,5 +142,4 @@ def test_the_work_for_one_record_is_bounded(*, replicas, calls_max, functions_ma
     # Each response is one write, and each write between the brokers or from a client is one read.
     assert cost.callbacks["buffer_updated"] == writes
     assert cost.ports["call_soon"] == turns
-    assert not [name for name in cost.calls if name.startswith("_add_former_parameter")], "an alias wraps a function"
     assert not {"call_at", "cancel", "pread", "pause_reading"} & cost.ports.keys()

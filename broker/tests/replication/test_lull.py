@@ -10,10 +10,12 @@ disk. Its `send` does not wait but collects the response in `answers`.
 fetcher, whose requests are collected in `asked`.
 """
 
+import errno
 from collections.abc import Iterator
 
 import pytest
-from tinykraft.replication.lull import QUIET_AFTER_MS, SHORT_WAIT_MS
+from tinykraft.log import checkpoints
+from tinykraft.replication.lull import QUIET_AFTER_MS, SHORT_WAIT_MS, Lull
 
 from ..server.handlers.test_fetch import BY_NAME, request, wanted
 from ..server.world import Node, running
@@ -55,14 +57,14 @@ def test_long_waits_end_together_and_then_keep_their_length(quiet: Node) -> None
     assert waits(quiet, LONG_MS), "a timer that fires a moment early must not cause another fetch"
 
 
-def test_unchanged_high_watermarks_are_not_written_in_a_lull(quiet: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    written: list[object] = []
-    monkeypatch.setattr(quiet.services.logs._checkpoints, "write_soon", lambda path, data: written.append(path))
-    quiet.services.replicas.checkpoint_high_watermarks()
-    assert not written
-    quiet.services.logs.high_watermarks["read", 0] = 7
-    quiet.services.replicas.checkpoint_high_watermarks()
-    assert len(written) == 1
+def test_high_watermarks_are_written_in_a_lull_only_until_a_write_succeeds(quiet: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    outcomes = [OSError(errno.ENOSPC, "full"), OSError(errno.ENOSPC, "full"), None, "unneeded"]
+    quiet.produce("read", b"a")
+    monkeypatch.setattr(checkpoints, "replace_soon", lambda storage, path, data, done, **_: done(outcomes.pop(0)))
+    monkeypatch.setattr(Lull, "is_quiet", True)
+    for _ in range(5):
+        quiet.services.replicas.checkpoint_high_watermarks()
+    assert outcomes == ["unneeded"]
 
 
 def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:

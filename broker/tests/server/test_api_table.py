@@ -246,6 +246,7 @@ MESSAGES_AT_START = {
     "vote",
 }
 IO_MODULES_AT_START = {
+    "tinykraft.clock.lazy_timer",
     "tinykraft.clock.port",
     "tinykraft.clock.randomness",
     "tinykraft.clock.real",

@@ -20,8 +20,7 @@ def double(price): return 2 * price
 class Bill:
     total: int
     @classmethod
-    def of(cls, price, count): return cls(price * count)
-    def share(self, people): return self.total // people""",
+    def of(cls, price, count): return cls(price * count)""",
     "store/orders/cart.py": "class Cart:\n    size = 0\n    def add(self): self.size += 1",
     "shop/__init__.py": """from tinykraft_wire.aliases import install
 install({
@@ -35,8 +34,6 @@ install({
     "store.orders.bill:Bill.of(cost)": "price",
     "store.orders.bill:Bill.of(times)": "count",
     "store.orders.bill:Bill.__init__(sum)": "total",
-    "store.orders.bill:Bill.split": "share",
-    "store.orders.bill:Bill.split(ways)": "people",
 })""",
 }
 
@@ -90,11 +87,6 @@ def test_a_renamed_parameter_accepts_its_former_keyword(python):
 print(double(cost=1), double(price=2), double(3), Bill.of(cost=2, times=4).total, Bill(sum=10).total)
 """
     assert python("-c", program) == "2 4 6 8 10"
-
-
-def test_the_parameter_of_a_former_method_leaves_the_current_method_unwrapped(python):
-    program = "from store.orders.bill import Bill; print(Bill(6).split(ways=2), hasattr(Bill.share, '__wrapped__'))"
-    assert python("-c", "import shop; " + program) == "3 False"
 
 
 def test_giving_both_names_of_a_parameter_is_an_error(python):

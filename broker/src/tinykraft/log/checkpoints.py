@@ -58,13 +58,20 @@ class CheckpointWriter:
         # By path: whether the write in flight is still wanted, and the content to write next.
         self._wanted: dict[str, bool] = {}
         self._next: dict[str, bytes] = {}
+        self._stored: dict[str, bytes] = {}  # By path: the content of the last write, if that has succeeded.
+
+    def has_stored(self, path: str, data: bytes) -> bool:
+        """Return whether the file is known to have this content, with no other on its way."""
+        return path not in self._wanted and self._stored.get(path) == data
 
     def write_now(self, path: str, data: bytes) -> None:
         """Replace the file durably before returning, and supersede any background write of it."""
         self._next.pop(path, None)
         if path in self._wanted:
             self._wanted[path] = False  # The write in flight must not rename its older content over this one.
+        self._stored.pop(path, None)
         self._storage.write_atomically(path, data)
+        self._stored[path] = data
 
     def write_soon(self, path: str, data: bytes) -> None:
         self._next[path] = data
@@ -78,15 +85,18 @@ class CheckpointWriter:
             self._storage,
             path,
             data,
-            lambda error: self._done(path, error),
+            lambda error: self._done(path, data, error),
             temporary=temporary,
             is_wanted=lambda: self._wanted[path],
         )
 
-    def _done(self, path: str, error: OSError | None) -> None:
-        del self._wanted[path]
+    def _done(self, path: str, data: bytes, error: OSError | None) -> None:
+        was_wanted = self._wanted.pop(path)
         if error is not None:
+            self._stored.pop(path, None)
             self._fail(path, error)
+        elif was_wanted:
+            self._stored[path] = data
         if path in self._next:
             self._begin(path)
 

@@ -591,9 +591,10 @@ class LogManager:
         for name, offsets in (self._checkpointed() | {HIGH_WATERMARKS: high_watermarks}).items():
             self._checkpoints.write_now(self._path(name), encode_offsets(offsets))
 
-    def write_high_watermarks(self, offsets: Offsets) -> None:
-        self.high_watermarks = offsets
-        self._checkpoints.write_soon(self._path(HIGH_WATERMARKS), encode_offsets(offsets))
+    def write_high_watermarks(self, offsets: Offsets, *, only_if_changed: bool = False) -> None:
+        self.high_watermarks, path, data = offsets, self._path(HIGH_WATERMARKS), encode_offsets(offsets)
+        if not (only_if_changed and self._checkpoints.has_stored(path, data)):
+            self._checkpoints.write_soon(path, data)
 
     def close(self, *, clean: bool, broker_epoch: int = -1) -> None:
         """Close all logs. With `clean`, fsync them, then write the checkpoints and the clean-shutdown marker.

@@ -649,9 +649,12 @@ class RaftDriver(Requests):
             except UnsupportedQuorum as error:
                 self._leave_quorum(str(error))
 
+        timeout_ms = self.settings.request_timeout_ms
         if isinstance(request, Fetch) and request.max_wait_ms and self.is_idle():
-            request = replace(request, max_wait_ms=self.settings.timing.idle_fetch_wait_ms)
-        self.peers.ask(peer, self.wire.request(peer, request), self.settings.request_timeout_ms, done)
+            wait_ms = self.settings.timing.idle_fetch_wait_ms
+            timeout_ms += wait_ms - request.max_wait_ms  # The response keeps the time that it has after the usual wait.
+            request = replace(request, max_wait_ms=wait_ms)
+        self.peers.ask(peer, self.wire.request(peer, request), timeout_ms, done)
 
     def _parse_response(self, peer: int, outcome: Outcome) -> AnyResponse | None:
         """Convert a peer's response for the core. Return None if the request failed or the peer is misconfigured."""

@@ -53,5 +53,8 @@ class Timing:
 
     @property
     def idle_fetch_wait_ms(self) -> int:
-        """The wait of an idle node's fetch. It stays below `begin_epoch_ms`, and two such waits below `STALE_AFTER_MS`."""
+        """The wait of an idle node's fetch. It stays below `begin_epoch_ms`.
+
+        A response confirms the metadata as of when its fetch was sent, so two such waits must stay below `STALE_AFTER_MS`.
+        """
         return self.fetch_wait_ms * 3 // 2

@@ -360,8 +360,9 @@ class ReplicaFetcher:
         partition, request = self._partitions.get(key), self._sent_positions.get(key)
         if partition is None or request is None:
             return
+        # Testing for emptiness first saves a call of `UUID.__hash__`.
         if (self._paused_until and key in self._paused_until) or (self._flushing and key in self._flushing):
-            return  # Testing for emptiness first saves hashing the topic id, which is Python code.
+            return
         self._changed[key] = None
         offset, _, _, epoch, was_full = request
         if partition.leader is not None or partition.leader_epoch != epoch or partition.log.log_end_offset != offset:

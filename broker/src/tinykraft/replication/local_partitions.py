@@ -252,8 +252,7 @@ class LocalPartitions:
             self._open_later(refused)
         kept = {key: self._logs.high_watermarks[key] for key in refused if key in self._logs.high_watermarks}
         offsets = kept | {key: partition.high_watermark for key, partition in self.partitions.items()}
-        if not only_if_changed or offsets != self._logs.high_watermarks:
-            self._logs.write_high_watermarks(offsets)
+        self._logs.write_high_watermarks(offsets, only_if_changed=only_if_changed)
 
 
 def dynamic_broker_settings(image: MetadataImage, node_id: int) -> Mapping[str, str]:

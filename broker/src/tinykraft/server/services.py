@@ -258,7 +258,8 @@ class RequestContext:
     hurry: Callable[[], None] | None = None
     # Whether a broker has sent the request in an envelope, on behalf of its client.
     is_forwarded: bool = False
-    # The connection's timer, for the timeout of a request that runs alone. It is None for a request without a connection.
+    # The connection's timer, or None for a request without a connection. It holds one timeout, so a handler must cancel that
+    # before it responds, and Produce, whose requests overlap, must not use it.
     timer: LazyTimer | None = None
 
 

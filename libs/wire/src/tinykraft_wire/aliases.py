@@ -11,9 +11,6 @@ is part of `tinykraft_wire` because every other distribution already carries tha
 A former path gives the same object as the current one, so `isinstance` and `except` work with either. A renamed method can be
 called by its former name, but overriding that name has no effect. So a method that subclasses are meant to override keeps its
 name. A renamed field of a dataclass needs two rows: one for the attribute, and one for the parameter of `__init__`.
-
-A row for a parameter wraps the function, which costs every caller a call. On a hot path, rename the method too, and let the
-parameter's row name the former method, after that method's own row. Then only calls by the former name are wrapped.
 """
 
 import importlib
@@ -163,7 +160,7 @@ def _add_former_parameter(owner: object, function_name: str, former: str, curren
     """Replace a function of a module or a class by a wrapper that also accepts the former keyword."""
     defined = vars(owner)[function_name]
     is_decorated = isinstance(defined, classmethod | staticmethod)
-    function: Callable[..., Any] = defined.__func__ if is_decorated else getattr(owner, function_name)
+    function: Callable[..., Any] = defined.__func__ if is_decorated else defined
 
     @wraps(function)
     def wrapper(*args: Any, **kwargs: Any) -> Any:

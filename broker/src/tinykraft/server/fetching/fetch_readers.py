@@ -77,7 +77,7 @@ class Reader(Protocol):
     def leave(self) -> None:
         """Stop waiting."""
 
-    def on_sent(self, result: Found) -> None:
+    def sent(self, result: Found) -> None:
         """Called for each partition whose batches are in the response."""
 
 
@@ -146,7 +146,7 @@ class ConsumerReader:
         self._seen = {}
         self._try_complete = self._complete = _nothing
 
-    def on_sent(self, result: Found) -> None:
+    def sent(self, result: Found) -> None:
         """Do nothing, because a consumer's bytes are counted for the whole response."""
 
 
@@ -249,7 +249,7 @@ class FollowerReader:
         if self._session.is_waiting:
             self._replicas.follower_left(self._session)
 
-    def on_sent(self, result: Found) -> None:
+    def sent(self, result: Found) -> None:
         image = result.partition.image if result.partition is not None else None
         if image is not None and self._session.replica_id in image.adding:  # A reassignment is adding this follower.
             self._replicas.metrics.reassignment_bytes_out += result.size
@@ -306,8 +306,8 @@ class ThrottledReader(FollowerReader):
             self._timer.cancel()
             self._timer = None
 
-    def on_sent(self, result: Found) -> None:
-        super().on_sent(result)
+    def sent(self, result: Found) -> None:
+        super().sent(result)
         partition, replica_id = result.partition, self._session.replica_id
         if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
             return

@@ -322,7 +322,7 @@ class PendingFetch:
                 data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
                 leaders.add(leader_id)
             if result.size:
-                self._reader.on_sent(result)
+                self._reader.sent(result)
                 if is_incremental and session is not None:
                     session.serve_last(result.key)
         session_id = session.session_id if session is not None else NO_SESSION

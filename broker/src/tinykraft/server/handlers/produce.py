@@ -175,7 +175,7 @@ class _Appends:
         self._broker = broker
         self._admissions = admissions
         self._responses: list[TopicProduceResponse] = []
-        self._leaders: list[int] = []  # those that the producer should have asked
+        self._leaders: list[int] = []  # the ids of the current leaders, for NOT_LEADER_OR_FOLLOWER errors
         self._pending = 1  # the batches that wait, plus one until all are appended
 
     def at_once(self) -> Reply:

@@ -101,7 +101,10 @@ class PendingShareFetch:
         self._max_bytes = min(request.max_bytes, broker.config.fetch_max_bytes, RESPONSE_BYTES_MAX)
         if self._quota is not None:
             self._max_bytes = min(self._max_bytes, max(self._quota.burst_bytes, 1))
-        self._deadline_ms = broker.clock.monotonic_ms() + broker.replicas.lull.aligned_ms(min(request.max_wait_ms, MAX_WAIT_MS))
+        wait_ms = min(request.max_wait_ms, MAX_WAIT_MS)
+        if request.min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
+            wait_ms = broker.replicas.lull.aligned_ms(wait_ms)
+        self._deadline_ms = broker.clock.monotonic_ms() + wait_ms
         self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
         self._acknowledged: Outcomes = {}
         self._leaders: dict[SharePartitionKey, ShareLeader] = {}
