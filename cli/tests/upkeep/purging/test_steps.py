@@ -72,14 +72,31 @@ def test_partitions_are_stale_if_they_have_a_deletion_or_its_key(kind: str, monk
     assert reading.stale_partitions("", ranges) == ranges.keys()
 
 
-@pytest.mark.parametrize(("letters", "clean"), [(range(3, 3), {("articles", 1)}), (range(3, 4), set())])
-def test_no_partition_is_skipped_while_there_is_a_dead_letter(
+@pytest.mark.parametrize(("letters", "clean"), [(range(3, 3), {("article-topic", 1)}), (range(3, 4), set())])
+def test_no_partition_is_skipped_in_an_unknown_topic_or_while_there_is_a_dead_letter(
     letters: range, clean: set[tuple[str, int]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ranges = log_of(monkeypatch, ("articles", 0, "7", "article.deleted"), ("articles", 1, "8", "article.created"))
+    events = ("article-topic", 0, "7", "article.deleted"), ("article-topic", 1, "8", "article.created")
+    ranges = log_of(monkeypatch, *events, ("notes", 0, "9", "note.removed"))
     monkeypatch.setattr(steps, "Topics", lambda *_: None)
     monkeypatch.setattr(steps.cluster, "ranges", lambda _, topics: ranges if topics == steps.TOPICS else {("dlt", 0): letters})
     assert steps.Purge(Layout(tmp_path), Terminal())._clean_partitions() == clean
+
+
+@pytest.mark.parametrize(
+    ("kind", "has_left_some"), [("article.liked", False), ("article.unliked", True), ("article.deleted", True)]
+)
+def test_event_that_a_cut_only_hides_makes_another_purge_necessary(
+    kind: str, has_left_some: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log_of(monkeypatch, ("articles", 0, "7", kind))
+    for name in ("Topics", "cluster", "files"):
+        monkeypatch.setattr(steps, name, MagicMock())
+    results = {"_complete_deletions": {("articles", 0): 5}, "_republish": {("articles", 0): 6}, "_roll_letters": ({}, {})}
+    for name in (*results, "_wait_for_groups", "_cut", "_erase_in_services", "_erase_in_valkey"):
+        monkeypatch.setattr(steps.Purge, name, Mock(return_value=results.get(name, [])))
+    (purge_run := steps.Purge(Layout(tmp_path), Terminal())).run()
+    assert purge_run.has_left_some is has_left_some
 
 
 def test_dead_letters_of_skipped_partitions_stay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,6 +15,8 @@ REPLACING = (".updated", ".deleted", ".hidden")
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
 # These events start no purge, but leave with the next one: a withdrawn like names its member, and a decision has a reason.
 OBSOLETE = (".unliked", ".decided")
+# Only the event types of these topics are known. The topic of a user's own service may name its deletions otherwise.
+KNOWN_TOPICS = ("article-topic", "comment-topic", "user-topic")
 KEYS_MAX = 10_000  # With deletions under more keys than this, every partition counts as stale.
 
 

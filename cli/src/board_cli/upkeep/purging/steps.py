@@ -60,7 +60,7 @@ class Purge:
             raise CliError("partitions were added during the purge, so nothing was cut; run it again")
         self._wait_for_groups(TOPICS)
         late_ranges = {key: range(consumed_ends[key], cut) for key, cut in cuts.items()}
-        self.has_left_some = reading.has_deletions(self._servers, late_ranges)
+        self.has_left_some = bool(reading.stale_partitions(self._servers, late_ranges))
         letter_ends, letter_cuts = self._roll_letters(dict.fromkeys(skipped, 0) | cuts)
         self._cut({**cuts, **letter_cuts}, {**roll_ends, **letter_ends})
         failures = self._erase_in_services(rolled_at) + self._erase_in_valkey()
@@ -121,7 +121,8 @@ class Purge:
         if any(cluster.ranges(self._servers, dead_letter_topics()).values()):
             return set()
         ranges = cluster.ranges(self._servers, TOPICS)
-        return ranges.keys() - reading.stale_partitions(self._servers, ranges)
+        known = {partition: offsets for partition, offsets in ranges.items() if partition[0] in reading.KNOWN_TOPICS}
+        return known.keys() - reading.stale_partitions(self._servers, known)
 
     def _republish(self, consumed_ends: Offsets, skipped: Collection[tuple[str, int]]) -> dict[tuple[str, int], int]:
         """Republish the current state, and return where to cut each partition: at the earliest marker of its publishers.
