@@ -80,6 +80,8 @@ def test_mapped_files_do_not_change_the_result(kind: str, mode: str, monkeypatch
     in_memory = convert(data, kind)
     monkeypatch.setattr(mapped_pixels, "MAPPED_BYTES_MIN", 1)
     assert convert(data, kind) == in_memory
+    monkeypatch.delattr("os.posix_fallocate")  # As on macOS.
+    assert convert(data, kind) == in_memory
 
 
 @pytest.mark.parametrize(("free_bytes_min", "files"), [(0, 1), (1 << 62, 0)])

@@ -38,6 +38,8 @@ def attach(image: Image.Image) -> None:
 
 
 def _mapped_file(length: int) -> mmap.mmap | None:
+    if not hasattr(os, "posix_fallocate"):  # macOS lacks it.
+        return None
     chosen = os.environ.get("TMPDIR")
     for directory in (chosen,) if chosen else DIRECTORIES:
         with suppress(OSError):
