@@ -31,6 +31,7 @@ def test_status_and_metrics_show_every_part_of_a_service(board):
         service, _, part = name.partition(" ")
         metrics = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).text
         assert f'board_source_up{{process="{part or "server"}",service="{service}"' in metrics
+        assert ("process_resident_memory_bytes" in metrics) == (not part), "a process's memory must be counted once"
 
 
 def test_events_flow_and_jobs_run_after_services_were_killed(board):

@@ -30,10 +30,10 @@ def observed(process: str, address: str | None = None, **sources: Source) -> Ite
     """Wrap the main loop of a "server", "worker" or "jobs" process, with metrics and tracing on.
 
     A source is a function that returns samples at each Prometheus scrape. AppConfigs list further ones in `metric_sources`.
-    Metrics are served at `address`, by default that of BOARD_METRICS. If blocks are nested, as in `manage.py all_in_one`, each
-    serves its own sources; the innermost serves the counters and histograms, and the outermost owns the tracer.
+    Metrics are served at the address in BOARD_METRICS. `manage.py all_in_one` nests blocks: the outer ones serve their sources at
+    their own `address`, the innermost serves all other metrics, and the outermost owns the tracer.
     """
-    _start_metrics(process, os.environ.get("BOARD_METRICS", "").strip() if address is None else address, sources)
+    _start_metrics(process, address, sources)
     is_outermost = tracing.tracer is None
     if is_outermost:
         _start_tracing(process)
@@ -63,7 +63,8 @@ def _pools() -> Iterator[Sample]:
         yield Sample("board_db_pool_timeouts_total", labels, stats.get("requests_errors", 0))
 
 
-def _start_metrics(process: str, address: str, sources: Mapping[str, Source]) -> None:
+def _start_metrics(process: str, own_address: str | None, sources: Mapping[str, Source]) -> None:
+    address = os.environ.get("BOARD_METRICS", "").strip() if own_address is None else own_address
     if address in ("", "off"):
         return
     match = _ADDRESS.fullmatch(address)
@@ -74,7 +75,7 @@ def _start_metrics(process: str, address: str, sources: Mapping[str, Source]) ->
     try:
         from servicekit.telemetry.registry import MetricsServer, Registry  # noqa: PLC0415 - the library is optional
 
-        registry = Registry({"service": _service(), "process": process}, sources)
+        registry = Registry({"service": _service(), "process": process}, sources, with_process=own_address is None)
         MetricsServer(match["ipv6"] or match["host"], int(match["port"]), registry).start()
     except ImportError as error:
         log.error("metrics are off: %s; install prometheus-client", error)

@@ -45,10 +45,11 @@ SAMPLED = {
 class Registry(CollectorRegistry):
     """The metrics of one process. Every sample gets `labels`, so that dashboards work with any scrape configuration."""
 
-    def __init__(self, labels: dict[str, str], sources: Mapping[str, Source]) -> None:
+    def __init__(self, labels: dict[str, str], sources: Mapping[str, Source], *, with_process: bool = True) -> None:
         super().__init__()
         self._labels, self._sources = labels, sources
-        ProcessCollector(registry=self)
+        if with_process:  # Its memory, CPU time and open files.
+            ProcessCollector(registry=self)
         self._counters = {name: Counter(name, text, names, registry=self) for name, (text, names) in COUNTERS.items()}
         self._histograms = {
             name: Histogram(name, text, names, buckets=buckets, registry=self)
