@@ -33,9 +33,11 @@ LIMIT_MB, MEMBERS = 512, 20
 PAUSE_SECONDS, USE_SECONDS = 2.0, 15
 SETTLE_SECONDS = 25
 PHOTO_PIXELS = (4000, 3000)
-KILLED, FAILED_REQUESTS, FAILED_COMMANDS = "processes killed for memory", "failed requests", "failed commands"
+STEP_MB, STEPS_MAX = 64, 4
+LIMIT = "smallest limit at which no process is killed, MB"
+FAILED_REQUESTS, FAILED_COMMANDS = "failed requests", "failed commands"
 MEMORY = "memory afterwards, MB"
-BOUNDS = {KILLED: 0, FAILED_REQUESTS: 0, FAILED_COMMANDS: 0, MEMORY: 450}
+BOUNDS = {LIMIT: LIMIT_MB, FAILED_REQUESTS: 0, FAILED_COMMANDS: 0, MEMORY: 450}
 
 
 class ConfinedBoard(EmbeddedBoard):
@@ -69,7 +71,11 @@ class Member:
         """Keep a live stream open until `done` is set. Like a browser, open it again when the server ends it."""
 
         def read_stream() -> None:
-            with self._request("GET", "/live?age=0", stream=True) as stream:
+            # The stream has a connection of its own. The session could reuse one that the server is closing as idle.
+            self.sent += 1
+            url, cookies = f"{self._site}/live?age=0", self._session.cookies
+            with requests.get(url, cookies=cookies, stream=True, timeout=TIMEOUT_SECONDS) as stream:
+                stream.raise_for_status()
                 any(done.is_set() for _ in stream.iter_content(None))
 
         while not done.wait(PAUSE_SECONDS):
@@ -180,7 +186,18 @@ def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
 
 
 def measure(limit_mb: int) -> Figures:
-    """Start, seed and use a board under the limit. Raises NotRun where no control group can be created."""
+    """Raise the limit from `limit_mb` until the board fits, and return that run's figures. Raises NotRun without control groups."""
+    *smaller_limits, largest_limit = (limit_mb + step * STEP_MB for step in range(STEPS_MAX))
+    for limit in smaller_limits:
+        try:
+            return _measure_under(limit)
+        except AssertionError as error:
+            Terminal().say(f"{limit} MB is not enough: {str(error).splitlines()[0]}")
+    return _measure_under(largest_limit)
+
+
+def _measure_under(limit_mb: int) -> Figures:
+    """Start, seed and use a board under the limit. Raises AssertionError if a step fails, or a process is killed for memory."""
     with memory_group(limit_mb) as group, tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         uncache_libraries()
         board = ConfinedBoard(Path(directory, "data"), group)
@@ -190,8 +207,9 @@ def measure(limit_mb: int) -> Figures:
             board.must("seed")
             note(group, "the seed")
             figures = use(board, group)
+            assert not group.kills(), "the run ended"
             figures[MEMORY] = sum(map(proportional_mb, group.pids()))
-            return figures | {KILLED: group.kills(), "peak of anonymous memory, MB": max(group.peaks_mb)}
+            return {LIMIT: limit_mb} | figures | {"peak of anonymous memory, MB": max(group.peaks_mb)}
         except (AssertionError, requests.RequestException) as error:
             raise AssertionError(f"{group.kills()} processes were killed for memory, and then: {error}") from error
         finally:
