@@ -186,7 +186,7 @@ def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
 
 
 def measure(limit_mb: int) -> Figures:
-    """Raise the limit from `limit_mb` until the board fits, and return that run's figures. Raises NotRun without control groups."""
+    """Raise the limit from `limit_mb` until the board fits, and return those figures. Raises NotRun without control groups."""
     *smaller_limits, largest_limit = (limit_mb + step * STEP_MB for step in range(STEPS_MAX))
     for limit in smaller_limits:
         try:
