@@ -7,7 +7,6 @@ repository. `build` makes wheels, and `install` returns the Python of a new virt
 """
 
 import re
-import shlex
 import sys
 import threading
 from collections.abc import Iterator
@@ -57,8 +56,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def use(board: InstalledBoard) -> None:
     """Start, use and stop the board, exercising the packaged templates, styles and translations."""
-    hint = f"start it with board up --data {shlex.quote(str(board.layout.data))}"
-    assert board.run("status").stderr == f"board: no board is running on {board.layout.data}; {hint}\n"
+    assert board.run("status").stderr == f"board: no board is running on {board.layout.data}; start it with board up\n"
     try:
         board.up()
         assert "<code>board seed</code>" in board.page("/")
