@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from unittest.mock import patch
 
 from tinykraft.clock.real import RealClock
 
@@ -18,10 +19,12 @@ def test_callbacks_run_in_order_and_not_early() -> None:
             # A loop may wake a clock tick early; a millisecond is rounded down on both sides.
             ran.append((name, clock.monotonic_ms() >= due - 1))
 
-        clock.call_at(start + 30, lambda: (note("later", start + 30), over.set()))
-        clock.call_at(start + 10, lambda: note("sooner", start + 10))
-        clock.call_at(start - 1000, lambda: note("past", start))
-        clock.call_at(start + 20, lambda: note("cancelled", 0)).cancel()
+        # Time stands still while the timers are set. Otherwise a pause of this process would make several of them due at once.
+        with patch("time.monotonic_ns", return_value=start * 1_000_000), patch("time.monotonic", return_value=start / 1000):
+            clock.call_at(start + 30, lambda: (note("later", start + 30), over.set()))
+            clock.call_at(start + 10, lambda: note("sooner", start + 10))
+            clock.call_at(start - 1000, lambda: note("past", start))
+            clock.call_at(start + 20, lambda: note("cancelled", 0)).cancel()
         clock.call_soon(lambda: note("soon", start))
         assert ran == []
         await asyncio.wait_for(over.wait(), 30)
