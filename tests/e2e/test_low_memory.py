@@ -1,7 +1,7 @@
 """End-to-end tests of low-memory mode, in which each service's server, worker and jobs are one process.
 
 The memory itself is measured by `./board bench pages --only small-server`. With BOARD_LOW_MEMORY=on, the other end-to-end tests
-run in this mode too, except those that stop a worker and use its service meanwhile.
+run in this mode too, except those that name a worker's process.
 """
 
 import re
