@@ -54,6 +54,14 @@ def test_process_serves_compressed_pages_and_immutable_static_files(web: Service
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_process_starts_without_the_socket_option_that_macos_lacks(database: Database, tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text("import socket; del socket.TCP_USER_TIMEOUT; print('like macOS', flush=True)")
+    with ServiceProcess(MANAGE, "web", tmp_path / "log", PYTHONPATH=str(tmp_path)) as web:
+        assert requests.get(f"{web.url}/livez", timeout=30).ok
+    assert "like macOS" in web.log_text()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_body_size_is_limited_and_slow_bodies_block_nobody(web: ServiceProcess) -> None:
     with web:
         assert requests.post(f"{web.url}/v1/accounts", data=b"x" * (2 << 20), timeout=30).status_code == 413

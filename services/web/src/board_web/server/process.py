@@ -93,7 +93,8 @@ def serve(host: str, port: int) -> None:
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
-        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, GONE_MS)  # Accepted connections inherit this option.
+        if hasattr(socket, "TCP_USER_TIMEOUT"):  # Only Linux has this option. Accepted connections inherit it.
+            listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, GONE_MS)
 
     def end(number: int, frame: FrameType | None) -> None:
         raise SystemExit(0)
