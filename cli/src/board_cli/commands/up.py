@@ -49,7 +49,8 @@ def run(arguments: argparse.Namespace) -> int:
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
     is_new = not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
-    layout = replace(layout, secure=is_secure, low_memory=memory.is_low(getattr(arguments, "low_memory", None)))
+    low_memory = getattr(arguments, "low_memory", None)  # A program for an earlier release passes no such argument.
+    layout = replace(layout, secure=is_secure, low_memory=memory.is_low(low_memory))
     terminal = Terminal()
     if arguments.detach:
         return _detach(layout, terminal, requested)

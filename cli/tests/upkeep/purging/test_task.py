@@ -1,7 +1,6 @@
 """Tests that a successful purge removes the Celery task that an earlier release may have left in the queue `purge`.
 
-The purge erases deleted content. Earlier releases started it through a Celery task on Kafka, and today's does not. The purge runs
-inside the block of `completing_waiting_tasks`, so an empty block stands for a successful purge.
+The purge erases deleted content. Earlier releases started it through a Celery task on Kafka, and today's does not.
 """
 
 from contextlib import closing
@@ -27,8 +26,7 @@ def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(t
         with closing(Cluster(Options.parse(url))) as cluster:
             queue = Queue(cluster, task.QUEUE)
             assert [topic.name for topic in queue.topics.always] == queues.topics(task.QUEUE)
-            with task.completing_waiting_tasks(layout):
-                pass
+            task.drop_waiting_tasks(layout)
             assert not queue.exists()
 
             # Leave a task in the queue, as an earlier release did.
@@ -40,8 +38,7 @@ def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(t
             with pytest.raises(KeyError), task.completing_waiting_tasks(layout):  # A failed purge leaves the task.
                 raise KeyError
             assert queue.counts().waiting == 1
-            with task.completing_waiting_tasks(layout):
-                pass
+            task.drop_waiting_tasks(layout)
             wait_until(lambda: queue.counts().waiting == 0, "the end of the task")
 
 

@@ -23,7 +23,7 @@ UNUSABLE = (TransportError,)  # A queue that cannot be used does not make a purg
 
 @contextmanager
 def completing_waiting_tasks(layout: Layout) -> Iterator[None]:
-    """Run the block, which purges, and then remove the waiting tasks. They stay if the block raises an exception."""
+    """Call `drop_waiting_tasks` after the block, unless it raises. Only programs for earlier releases use this."""
     yield
     drop_waiting_tasks(layout)
 
