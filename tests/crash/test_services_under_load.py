@@ -74,6 +74,7 @@ def test_board_recovers_when_brokers_are_killed_in_turn(board: EmbeddedBoard) ->
     assert_recovered(board)
 
 
+@pytest.mark.soak  # The full tier kills them together with all other processes.
 def test_board_recovers_when_all_brokers_are_killed_at_once(board: EmbeddedBoard) -> None:
     with load(board):
         kill_and_wait(board, *board.broker_names())
@@ -109,6 +110,7 @@ def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) ->
     assert_recovered(board)
 
 
+@pytest.mark.soak  # The full tier kills them at each crash point, and together with all other processes.
 def test_board_recovers_when_the_consumers_are_killed(board: EmbeddedBoard) -> None:
     with load(board):
         for service in GROUPS:

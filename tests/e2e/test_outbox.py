@@ -218,6 +218,7 @@ def newer_python() -> str:
     pytest.skip("Django 6 needs Python 3.12 or newer; install one, or name it in BOARD_NEWER_PYTHON")
 
 
+@pytest.mark.soak
 def test_guide_works_with_django_6_and_the_projects_own_celery_app(newer_python: str, kafka: str, tmp_path: Path) -> None:
     # With a pip of its own: that of an older Python may not run on this one.
     must(tmp_path, newer_python, "-m", "venv", "venv")

@@ -17,6 +17,7 @@ from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from django.core.management import call_command
+from repeats import soak_after
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.topics import Topics
 from servicekit.ids.generator import EPOCH_MS
@@ -155,9 +156,7 @@ def test_new_topics_spread_old_ids_over_all_partitions_and_an_invalid_setting_is
     assert board.send(ids(-86_400)) == set(range(6))
 
 
-@pytest.mark.parametrize(
-    "how", ["deleted", "cut", *(pytest.param(how, marks=pytest.mark.soak) for how in ("recreated", "emptied", "outgrown"))]
-)
+@pytest.mark.parametrize("how", soak_after(1, ["cut", "deleted", "recreated", "emptied", "outgrown"]))
 def test_without_the_whole_history_nothing_is_sent_until_it_is_reconstructed(board: Board, how: str, monkeypatch: Any) -> None:
     keys = ["7", "no id"]
     for setting in ("3", "5", "7"):
