@@ -24,7 +24,19 @@ Facts = dict[str, Any]
 Surface = dict[str, Facts]
 PROBES = Path(__file__).with_name("probes.py").resolve()
 # The releases that have a snapshot, oldest first.
-RELEASES = ("7c3e7dc", "b15402b5", "35d5b0b1", "f227948e", "f55fae54", "97e3bcb6", "0c6841d5", "2446bea8", "b666e76e", "c7c52665")
+RELEASES = (
+    "7c3e7dc",
+    "b15402b5",
+    "35d5b0b1",
+    "f227948e",
+    "f55fae54",
+    "97e3bcb6",
+    "0c6841d5",
+    "2446bea8",
+    "b666e76e",
+    "c7c52665",
+    "7f84d1ba",
+)
 TIMEOUT_SECONDS = 120
 VARIABLE = (
     r"(?:BOARD|BROKER_LOG|DJANGO|INBOX|KAFKA|OTEL|OUTBOX|TINYKRAFT|TOKEN|VALKEY)_[A-Z_]*[A-Z]|[A-Z_]+_URL"
