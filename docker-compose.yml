@@ -270,7 +270,7 @@ services:
 
   valkey:
     <<: *ours
-    build: { context: ., target: valkey, tags: ["board/valkey:0.16.0"] }
+    build: { context: ., target: valkey, tags: ["board/valkey:0.16.1"] }
     image: board/valkey
     restart: unless-stopped
     command: [valkey-server, /secrets/valkey.conf, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --hz, "2", --protected-mode, "no"]
@@ -321,7 +321,7 @@ services:
 
   topics:
     <<: *ours
-    build: { context: ., target: broker, tags: ["board/broker:0.16.0"] }
+    build: { context: ., target: broker, tags: ["board/broker:0.16.1"] }
     image: board/broker
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy, acls: *completed }
@@ -399,7 +399,7 @@ services:
 
   web-keys:
     <<: *keys
-    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board/web:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board/web:0.16.1"] }
     image: board/web
     environment: &web-environment
       <<: [*service-environment, *private-keys, *s3]
@@ -434,7 +434,7 @@ services:
 
   article-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board/article:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board/article:0.16.1"] }
     image: board/article
     environment: &article-environment
       <<: *service-environment
@@ -460,7 +460,7 @@ services:
 
   comment-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board/comment:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board/comment:0.16.1"] }
     image: board/comment
     environment: &comment-environment
       <<: *service-environment
@@ -486,7 +486,7 @@ services:
 
   popular:
     <<: *web
-    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board/popular:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board/popular:0.16.1"] }
     image: board/popular
     environment: &popular-environment
       <<: *service-environment
@@ -510,7 +510,7 @@ services:
 
   read-view:
     <<: *web
-    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board/read-view:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board/read-view:0.16.1"] }
     image: board/read-view
     environment: &read-view-environment
       <<: *service-environment
@@ -534,7 +534,7 @@ services:
 
   search-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board/search:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board/search:0.16.1"] }
     image: board/search
     environment: &search-environment
       <<: *service-environment
@@ -560,7 +560,7 @@ services:
 
   notification-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board/notification:0.16.0"] }
+    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board/notification:0.16.1"] }
     image: board/notification
     environment: &notification-environment
       <<: *service-environment
