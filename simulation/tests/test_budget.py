@@ -49,6 +49,18 @@ def test_only_one_disk_may_be_wiped_at_a_time_even_if_everything_is_fsynced() ->
     assert (lab.budget.allows_wipe(lab.hosts[3]), lab.budget.exceeded) == (True, 0)
 
 
+def test_no_disk_may_be_wiped_while_another_node_has_never_been_ready() -> None:
+    lab = Lab()
+    late = lab.hosts[2]
+    late.incarnations, late.ready = 1, False
+    lab.budget.settle()
+    assert [lab.budget.allows_wipe(lab.hosts[node_id]) for node_id in IDS] == [False, True, False]
+    late.ready = True
+    lab.budget.settle()
+    late.ready = False
+    assert lab.budget.allows_wipe(lab.hosts[3]), "host 2 is down, but has a metadata log"
+
+
 def test_power_cut_is_allowed_only_if_another_replica_is_in_the_isr_or_elr() -> None:
     assert Lab(isr=(1, 2)).budget.allows(Lab(isr=(1, 2)).hosts[1], "torn")
     lab = Lab(isr=(1,), elr=(3,))

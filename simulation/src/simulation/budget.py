@@ -6,7 +6,9 @@ that is not *torn*. A replica is torn from a power cut until its host is back in
 loses nothing, and neither does any when every record is fsynced before it is acknowledged.
 
 A host may lose its whole disk (be *wiped*) under the same condition, regardless of fsyncs, and only once the previously wiped
-host is back in all its ISRs, because the quorum must also keep a copy of the committed metadata.
+host is back in all its ISRs, because the quorum must also keep a copy of the committed metadata. Every other node
+that has started must also have been ready once. Until then its metadata log may be empty too, and a majority of empty logs
+cannot be told from a new cluster (ADR 0070).
 """
 
 from collections.abc import Mapping
@@ -28,6 +30,7 @@ class Budget:
         self.torn: dict[int, None] = {}  # Used as an ordered set.
         # The torn hosts that have lost their whole disk.
         self.wiped: set[int] = set()
+        self._once_ready: set[int] = set()
         self.exceeded = 0
         # True with flush.messages=1, where no power cut may lose an acknowledged record.
         self.unlimited = False
@@ -40,7 +43,9 @@ class Budget:
 
     def allows_wipe(self, host: Host) -> bool:
         """Return whether every partition and the metadata would survive the loss of this host's disk."""
-        return self.wiped <= {self._ids[host.name]} and self._has_other_copies(host)
+        starting = {node_id for node_id, other in self._hosts.items() if other.incarnations and not other.ready}
+        maybe_empty = self.wiped | (starting - self._once_ready)
+        return maybe_empty <= {self._ids[host.name]} and self._has_other_copies(host)
 
     def wipe(self, host: Host) -> None:
         """Record the loss of a disk."""
@@ -66,6 +71,7 @@ class Budget:
 
     def settle(self) -> list[int]:
         """Count hosts that are back in all their ISRs as intact again, and return their node ids."""
+        self._once_ready.update(node_id for node_id, host in self._hosts.items() if host.ready)
         back = []
         for node_id in list(self.torn):
             hosted = [partition for partition in self._view.partitions.values() if node_id in partition.replicas]
