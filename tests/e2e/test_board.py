@@ -14,6 +14,7 @@ import re
 import secrets
 import uuid
 from collections.abc import Callable
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -76,6 +77,12 @@ def records(board: RunningBoard, topic: str) -> list[tuple[bytes | None, bytes |
     finally:
         consumer.close()
     return found
+
+
+def ever_written(board: RunningBoard, topic: str) -> int:
+    """The number of records of a topic, including those that an earlier test has cut off its beginning."""
+    with closing(Consumer({"bootstrap.servers": board.bootstrap_servers, "group.id": "e2e-reader"})) as consumer:
+        return sum(consumer.get_watermark_offsets(TopicPartition(topic, number), timeout=30)[1] for number in range(PARTITIONS))
 
 
 def published(board: RunningBoard, topic: str, article_id: str, count: int) -> list[dict[str, Any]]:
@@ -235,7 +242,7 @@ def test_every_consumer_group_reaches_the_end_of_its_topics(board: RunningBoard)
     assert all(row.lag == 0 and row.member for row in rows)
     # Each group has committed every record.
     for topic in TOPICS:
-        count = len(records(board, topic))
+        count = ever_written(board, topic)
         committed = {
             group: sum(row.committed or 0 for row in rows if (row.group, row.topic) == (group, topic)) for group in GROUPS
         }
