@@ -32,7 +32,7 @@ def test_options_have_their_defaults_and_accept_values() -> None:
         (["drill", "acks", "--replicas", "2"], "argument --replicas: invalid choice: 2"),
         (["drill", "earthquake"], "argument NAME: invalid choice: 'earthquake'"),
         (["drill", "leader-dies", "--language", "fr"], "argument --language: invalid choice: 'fr'"),
-        (["up", "--fast"], "unrecognized arguments: --fast"),
+        (["up", "--fast"], "unrecognized arguments: --fast; ./board up --help lists the options"),
         (["up", "--data", ""], "argument --data: it is empty; the name of a directory is needed"),
         (["fly"], "invalid choice: 'fly'"),
         ([], "required: COMMAND"),

@@ -25,6 +25,7 @@ def board(tmp_path_factory):
 def test_status_and_metrics_show_every_part_of_a_service(board):
     assert list(board.processes()) == [*board.broker_names(), "valkey", *SERVICES]
     status = board.must("status")
+    assert "low-memory mode" in status
     for name in ("popular", "popular worker", "popular jobs"):
         assert re.search(rf"^{name} +{board.pid('popular')} +\d+ +ready +0 +ok", status, re.MULTILINE), status
     for name, port in board.layout.service_metrics_ports().items():

@@ -164,7 +164,7 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument(
         "--low-memory",
         action=argparse.BooleanOptionalAction,
-        help="run each service as one process, which takes less memory (default: on with less than 768 MB of memory)",
+        help="run each service as one process, which takes less memory (default: on with less than 1.25 GB of memory)",
     )
 
 
@@ -303,7 +303,9 @@ def _run(words: list[str]) -> int:
         similar = [SYNONYMS[name]] if name in SYNONYMS else difflib.get_close_matches(name.lower(), known, n=1)
         hint = f"did you mean {similar[0]!r}?" if similar else f"{PROGRAM} --help lists the commands"
         parser.error(f"argument COMMAND: invalid choice: {name!r}; {hint}")
-    arguments = parser.parse_args(words)
+    arguments, unknown = parser.parse_known_args(words)
+    if unknown:  # argparse would show only the usage of the whole program, which names no option.
+        parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
     require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:

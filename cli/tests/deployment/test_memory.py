@@ -39,9 +39,10 @@ def test_limit_without_cgroups_is_the_memory_of_the_machine(tmp_path, monkeypatc
     ("megabytes", "variable", "option", "is_low"),
     [
         (480, "", None, True),
-        (950, "", None, False),
+        (950, "", None, True),
+        (1900, "", None, False),
         (480, "off", None, False),
-        (950, " On", None, True),
+        (1900, " On", None, True),
         (480, "on", False, False),
     ],
 )

@@ -11,7 +11,7 @@ import requests
 
 from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.groups import BrokerSilent, group_positions
-from board_cli.deployment import containers, lock
+from board_cli.deployment import containers, lock, memory
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.loopback import probe
 from board_cli.deployment.purge_record import Record
@@ -41,6 +41,8 @@ def run(arguments: argparse.Namespace) -> int:
     state.processes = [process for process in state.processes if process.name in specs]
     terminal = Terminal()
     healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
+    if layout.low_memory:
+        terminal.say(memory.NOTICE)
     drill = drill_lock.latest(layout)
     if drill is not None and drill.state == "running":
         terminal.say(f"drill: {drill.name}, began {drill.began}, started by {drill.by or 'a shell'}")

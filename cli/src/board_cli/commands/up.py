@@ -120,7 +120,7 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
     terminal.show(table)
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
     if layout.low_memory:
-        terminal.say("low-memory mode: each service's server, worker and jobs are one process")
+        terminal.say(memory.NOTICE)
     if layout.membership.unfinished:
         terminal.say(layout.membership.unfinished)
     if layout.has_secured_brokers:

@@ -1,7 +1,7 @@
 """Decides whether a board runs in low-memory mode, in which each service is one process instead of two or three.
 
 Separate processes are the default, because a learner can then stop a relay or a consumer and watch its service go on. They do not
-fit into a server with 512 MB, so such a machine gets the mode without asking (ADR 0130).
+fit into a server with 1 GB or less, so such a machine gets the mode without asking (ADR 0130).
 """
 
 import contextlib
@@ -12,8 +12,9 @@ from pathlib import Path
 from board_cli.deployment import switches
 
 VARIABLE = "BOARD_LOW_MEMORY"
+NOTICE = "low-memory mode: each service's server, worker and jobs are one process"
 # Separate processes fit from this size on, with room for the operating system, a backup and a large picture.
-SEPARATE_BYTES_MIN = 768 << 20
+SEPARATE_BYTES_MIN = 1280 << 20
 
 
 def is_low(option: bool | None = None) -> bool:
