@@ -2,9 +2,9 @@
 
 It has one thread. Signals set a flag, and the main loop reaps children, restarts them with back-off, writes the state file on
 every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
-Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. In low-memory mode, each service
-is one process in stage 2. A drill is a failure experiment in another process; it may "hold" a child, which is then not restarted.
-`Membership` is the stored list of brokers.
+Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. In low-memory mode, each
+service is one process in stage 2. A drill is a failure experiment in another process; it may "hold" a child, which is then not
+restarted. `Membership` is the stored list of brokers.
 `Forks` runs fork servers, which import modules once and then fork the children, so that these share memory.
 """
 
