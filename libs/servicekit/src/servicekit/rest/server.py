@@ -1,5 +1,6 @@
 """Serves a service's Django application with waitress, adding load shedding and a graceful shutdown."""
 
+import gc
 import json
 import logging
 import signal
@@ -31,6 +32,9 @@ QUEUE_SECONDS = 5.0
 # Older connections are closed: load is balanced by connection, so a new replica gets requests only when clients reconnect.
 KEEP_ALIVE_SECONDS = 60.0
 DRAIN_POLL_SECONDS = 0.05
+# A serializer and the rows that it has rendered form a reference cycle. With the high threshold of the start (`command_line`),
+# the rows of many requests would wait for the garbage collector together, and Python would keep that memory. 700 is its default.
+GC_THRESHOLD = 700
 
 
 class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
@@ -92,6 +96,7 @@ def serve_web(host: str, port: int) -> None:
 
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGINT, end)
+    gc.set_threshold(GC_THRESHOLD)
     log.info("%s serves http://%s:%d", service_name(), host, port)
     while not is_stopping:
         wasyncore.loop(WEB_IDLE_SECONDS, map=sockets, count=1)
