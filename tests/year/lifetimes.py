@@ -13,6 +13,7 @@ from board_cli.installation import tinykraft
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
+from waiting import wait_until
 from year.club import Club, Member, Post
 from year.curves import database
 
@@ -32,25 +33,36 @@ class Expiring:
 def create_all(club: Club, post: Post) -> list[Expiring]:
     """Call it right after `post` was written and mailed."""
     name = f"visitor{len(club.posts)}"
-    return [*_rows(club.board), *_credentials(club, name), *_files_and_copies(club, name, post), *_of_brokers(club.board, name)]
+    rows = [*_rows(club.board), _visits(club.board, post)]
+    return [*rows, *_credentials(club, name), *_files_and_copies(club, name, post), *_of_brokers(club.board, name)]
 
 
 def _rows(board: EmbeddedBoard) -> Iterator[Expiring]:
-    def newest(service: str, table: str, column: str, days: int, delay: timedelta = MINUTE) -> Expiring:
+    def newest(service: str, table: str, column: str, days: int) -> Expiring:
         def value(query: str, *parameters: str) -> str:
             with database(board, service) as connection:
                 return connection.execute(query, parameters).fetchone()[0]
 
         written = value(f"SELECT max({column}) FROM {table}")
         query = f"SELECT count(*) FROM {table} WHERE {column} = ?"
-        return Expiring(f"a row of {service}'s {table}", days * DAY, lambda: value(query, written), delay)
+        return Expiring(f"a row of {service}'s {table}", days * DAY, lambda: value(query, written))
 
     yield newest("article", "outbox_event", "sent_at", 1)
     yield newest("article", "idempotency_key", "created_at", 1)
     yield newest("notification", "consumed_event", "consumed_at", 30)
     yield newest("notification", "notification", "at", 90)
+
+
+def _visits(board: EmbeddedBoard, post: Post) -> Expiring:
+    """Visits are stored up to a second late, and a repeated one gets a new time. So they are found by their post."""
+
+    def exist() -> bool:
+        with database(board, "web") as connection:
+            return bool(connection.execute("SELECT 1 FROM visit WHERE article_id = ?", [int(post.id)]).fetchall())
+
+    wait_until(exist, f"a stored visit to {post}")
     # Old visits are removed when a new one is stored, which here is at the next meeting.
-    yield newest("web", "visit", "noted_at", 180, DAY)
+    return Expiring("the visits to a post", 180 * DAY, exist, DAY)
 
 
 def _credentials(club: Club, name: str) -> Iterator[Expiring]:
