@@ -136,7 +136,6 @@ def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) 
         future.result(60)
 
 
-@pytest.mark.soak
 def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
     managed: tuple[str, AdminClient], tmp_path: Path
 ) -> None:

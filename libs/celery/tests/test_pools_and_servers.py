@@ -65,7 +65,7 @@ def start_worker(start, pool, *arguments, **variables):
     return start("-m", "celery", "-A", "deployed_app", "-q", "worker", "--pool", pool, *arguments, **variables)
 
 
-@pytest.mark.parametrize("pool", soak_after(1, ["gevent", "eventlet"]))
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
 def test_green_pool_runs_tasks_concurrently_obeys_remote_control_and_shuts_down_gracefully(project, start, pool):
     project.app.control.revoke("revoked")
     project.send("work", "revoked", task_id="revoked")
@@ -88,7 +88,7 @@ def test_green_pool_runs_tasks_concurrently_obeys_remote_control_and_shuts_down_
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("pool", soak_after(1, ["gevent", "eventlet"]))
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
 def test_a_green_pool_works_through_a_backlog_over_tls(make_project, overrides, start, pool):
     with Cluster(1, overrides=overrides, security=Security("SASL_SSL", "SCRAM-SHA-512")) as brokers:
         project = make_project("", client_file=brokers.client().properties_file)
