@@ -55,7 +55,8 @@ def test_process_serves_compressed_pages_and_immutable_static_files(web: Service
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_process_starts_without_the_socket_option_that_macos_lacks(database: Database, tmp_path: Path) -> None:
-    (tmp_path / "sitecustomize.py").write_text("import socket; del socket.TCP_USER_TIMEOUT; print('like macOS', flush=True)")
+    code = "import socket; vars(socket).pop('TCP_USER_TIMEOUT', None); print('like macOS', flush=True)"
+    (tmp_path / "sitecustomize.py").write_text(code)
     with ServiceProcess(MANAGE, "web", tmp_path / "log", PYTHONPATH=str(tmp_path)) as web:
         assert requests.get(f"{web.url}/livez", timeout=30).ok
     assert "like macOS" in web.log_text()
