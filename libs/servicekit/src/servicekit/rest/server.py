@@ -33,8 +33,8 @@ QUEUE_SECONDS = 5.0
 KEEP_ALIVE_SECONDS = 60.0
 DRAIN_POLL_SECONDS = 0.05
 # A serializer and the rows that it has rendered form a reference cycle. With the high threshold of the start (`command_line`),
-# the rows of many requests would wait for the garbage collector together, and Python would keep that memory. 700 is its default.
-GC_THRESHOLD = 700
+# the rows of many requests would wait for the garbage collector together, and Python would keep that memory.
+GC_THRESHOLD = 700  # The default of Python 3.11.
 
 
 class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
