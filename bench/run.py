@@ -7,10 +7,13 @@ import importlib
 import sys
 from pathlib import Path
 
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+
 # The `bench` package, the test helpers and the tools are not installed.
 ROOT = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tests/support")]
 sys.path += [str(ROOT), str(ROOT / "tools")]
+guard_against_crash_at_exit()
 
 COMMANDS = {
     "all": "bench.whole_run",

@@ -307,6 +307,9 @@ def _run(words: list[str]) -> int:
     if unknown:  # argparse would show only the usage of the whole program, which names no option.
         parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
     require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
+    from tinykraft_wire.client.process_exit import guard_against_crash_at_exit  # noqa: PLC0415 - not installed for --help
+
+    guard_against_crash_at_exit()
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:
         return int(command.run(arguments))

@@ -8,6 +8,8 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
 
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+
 from servicekit.runtime import heap
 
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
@@ -48,6 +50,7 @@ def main(settings_module: str) -> None:
     gc.set_threshold(ALLOCATIONS_BETWEEN_COLLECTIONS)
     # Collecting all modules at exit would take a quarter of a short command's time.
     atexit.register(gc.freeze)
+    guard_against_crash_at_exit()
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()
     from django.core import management  # noqa: PLC0415 - with the new threshold
