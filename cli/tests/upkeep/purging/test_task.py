@@ -35,7 +35,7 @@ def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(t
             app = Celery(broker=url, broker_transport_options=options, task_default_queue="purge", set_as_current=False)
             with app.connection_for_write() as connection:
                 app.send_task("demo.purge", connection=connection)
-            with pytest.raises(KeyError), task.completing_waiting_tasks(layout):  # A failed purge leaves the task.
+            with pytest.raises(KeyError), task.completing_waiting_tasks(layout):  # A block that fails leaves the task.
                 raise KeyError
             assert queue.counts().waiting == 1
             task.drop_waiting_tasks(layout)
