@@ -16,6 +16,7 @@ from pathlib import Path
 
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from board_cli import __version__, hints
 from board_cli.deployment.containers import require_offered
@@ -275,6 +276,7 @@ SCRIPTS = {
 
 
 def main(argv: list[str] | None = None) -> int:
+    guard_against_crash_at_exit()
     words = sys.argv[1:] if argv is None else argv
     try:
         return _run([*words[1:], "--help"] if words[:1] == ["help"] else words)
@@ -307,9 +309,6 @@ def _run(words: list[str]) -> int:
     if unknown:  # argparse would show only the usage of the whole program, which names no option.
         parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
     require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
-    from tinykraft_wire.client.process_exit import guard_against_crash_at_exit  # noqa: PLC0415 - not installed for --help
-
-    guard_against_crash_at_exit()
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:
         return int(command.run(arguments))

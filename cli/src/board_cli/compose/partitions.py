@@ -3,12 +3,15 @@
 import os
 import sys
 
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.startup import prepare
 
 
 def main() -> None:
+    guard_against_crash_at_exit()
     servers, client_file = os.environ["KAFKA_BOOTSTRAP_SERVERS"], os.environ.get("BOARD_KAFKA_CONFIG")
     try:
         if client_file:

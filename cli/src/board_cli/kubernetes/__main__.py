@@ -5,6 +5,8 @@ import os
 import subprocess
 import sys
 
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+
 from board_cli.clients import queues
 from board_cli.deployment.containers import helm_release
 from board_cli.deployment.layout import BROKERS, Layout
@@ -77,6 +79,7 @@ def _create_topics(layout: Layout, options: argparse.Namespace) -> None:
 
 
 def main() -> None:
+    guard_against_crash_at_exit()
     steps = {"setup": setup, "before-upgrade": before_upgrade, "after-upgrade": after_upgrade}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("step", choices=[*steps, "test"])

@@ -12,8 +12,8 @@ import sys
 def guard_against_crash_at_exit() -> None:
     """If this process has imported confluent-kafka when it exits, skip the exit handlers of C libraries.
 
-    Python's own shutdown is unchanged: it joins threads, runs `atexit` functions and flushes files. Only glibc offers the
-    function that this needs, so it does nothing on other systems.
+    Python's own shutdown is unchanged: it joins threads, runs `atexit` functions and flushes files. This needs glibc's
+    `on_exit`, and does nothing on other systems.
     """
     atexit.register(_skip_c_exit_handlers)
 
@@ -27,5 +27,5 @@ def _skip_c_exit_handlers() -> None:
         return
     libc = ctypes.CDLL(None)
     if hasattr(libc, "on_exit"):
-        # The handler that is registered last runs first, and `on_exit` passes it the exit status.
+        # The handler that is registered last runs first. This one gets the exit status, and ends the process with it.
         libc.on_exit(libc._exit, None)

@@ -7,6 +7,7 @@ from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
@@ -25,6 +26,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         # With Django's default logging settings, the worker would log nothing.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+        guard_against_crash_at_exit()  # Another project's manage.py has not called it.
         use_pools()
         try:
             worker = make_worker()  # It has a thread for each entry in the apps' `worker_components`.
