@@ -307,8 +307,8 @@ class Measurement:
     baselines: tuple[str, ...] = ()
     # The warmed-up brokers are stopped before it.
     has_own_brokers: bool = False
-    # Kafka gets an uncounted round first, because the general warm-up does not reach this code.
-    has_warm_up_round: bool = False
+    # Kafka's uncounted rounds, for code that its JVM has not compiled by the end of the general warm-up.
+    warm_up_rounds: int = 0
     # It waits for a timer and needs hardly any CPU time, so the sides run at the same time.
     only_waits: bool = False
 
@@ -318,22 +318,22 @@ class Measurement:
 MEASUREMENTS = {
     "start": Measurement(start, starts, has_own_brokers=True),
     "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
-    "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
+    "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,), warm_up_rounds=5),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
-    "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), has_warm_up_round=True),
+    "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), warm_up_rounds=1),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
     "flush": Measurement(flush, unpublished=1),
-    "kafka-tools": Measurement(kafka_tools, has_warm_up_round=True),
-    "share-consumers": Measurement(share_groups, has_warm_up_round=True),
+    "kafka-tools": Measurement(kafka_tools, warm_up_rounds=1),
+    "share-consumers": Measurement(share_groups, warm_up_rounds=1),
     "memory": Measurement(memory, once),
-    "group-joins": Measurement(group_joins, unpublished=3, has_warm_up_round=True),
+    "group-joins": Measurement(group_joins, unpublished=3, warm_up_rounds=1),
     "transactions": Measurement(commits, setups=(3,)),
     "read-committed": Measurement(read_committed, setups=(3,)),
-    "move": Measurement(move, setups=(3,), has_warm_up_round=True),
-    "create-partitions": Measurement(create_partitions, setups=(3,), has_warm_up_round=True),
+    "move": Measurement(move, setups=(3,), warm_up_rounds=1),
+    "create-partitions": Measurement(create_partitions, setups=(3,), warm_up_rounds=1),
     "stalled-readers": Measurement(stalled_readers, once, only_waits=True),
     "throttle": Measurement(throttle, once, (3,), only_waits=True),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
@@ -351,5 +351,5 @@ MEASUREMENTS = {
     "cut-off": Measurement(cut_off, once, (3,), has_own_brokers=True, only_waits=True),
     "acls": Measurement(acls, ours_every_round, (1,), has_own_brokers=True),
     # It comes last, because it leaves its secured brokers running.
-    "secure": Measurement(secured, has_own_brokers=True, has_warm_up_round=True),
+    "secure": Measurement(secured, has_own_brokers=True, warm_up_rounds=1),
 }

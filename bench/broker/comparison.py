@@ -100,8 +100,9 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
                 side.end()
 
     for side in sides:
-        if side.name == THEIRS and measurement.has_warm_up_round:
-            attempt(side, rounds, Outcome(failures=outcomes[THEIRS].failures))
+        if side.name == THEIRS:
+            for number in range(rounds, rounds + measurement.warm_up_rounds):
+                attempt(side, number, Outcome(failures=outcomes[THEIRS].failures))
     for number in range(rounds):
         due = [side for side in sides if number < times[side]]
         if measurement.only_waits:
