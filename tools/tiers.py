@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 from suites import FULL, QUICK, SOAK, SUITES, TIERS
-from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 # Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
 NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium", "minio"})
@@ -32,7 +31,6 @@ def pytest_configure(config: pytest.Config) -> None:
     # No deadlines: a slow machine is no failure.
     settings.register_profile("board", deadline=None, derandomize=not is_random)
     settings.load_profile("board")
-    guard_against_crash_at_exit()  # Hypothesis and tracebacks keep the clients of finished tests alive.
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
