@@ -34,6 +34,8 @@ PAUSE_SECONDS, USE_SECONDS = 2.0, 15
 SETTLE_SECONDS = 25
 PHOTO_PIXELS = (4000, 3000)
 STEP_MB, STEPS_MAX = 64, 4
+# When the web service is killed, hundreds of requests fail for the same reason.
+FAILURES_SHOWN = 3
 LIMIT = "smallest limit at which no process is killed, MB"
 FAILED_REQUESTS, FAILED_COMMANDS = "failed requests", "failed commands"
 MEMORY = "memory afterwards, MB"
@@ -178,8 +180,10 @@ def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
     for job in jobs:
         job.result()
     failed_requests = [failure for member in members for failure in member.failures]
-    for failure in dict.fromkeys([*failures, *failed_requests]):
+    for failure in [*failures, *failed_requests[:FAILURES_SHOWN]]:
         Terminal().say(failure)
+    if len(failed_requests) > FAILURES_SHOWN:
+        Terminal().say(f"{len(failed_requests)} requests failed in all")
     time.sleep(max(0.0, ended_at + SETTLE_SECONDS - time.monotonic()))
     sent = sum(member.sent for member in members)
     return {FAILED_REQUESTS: len(failed_requests), FAILED_COMMANDS: len(failures), "requests": sent}
