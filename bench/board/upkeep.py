@@ -39,7 +39,7 @@ BOUNDS = {
     **{f"{command}: growth of CPU per post": 1.25 for command in COMMANDS},
     **{f"{command}: growth of memory": 1.25 for command in COMMANDS if command != "verify"},
     **{f"{command}: writes refused": 0.0 for command in WITH_CONCURRENT_WRITES},
-    f"{JOB}: records written, x a whole purge": 1 / 3,  # One of three partitions, in one of the topics.
+    f"{JOB}: records written, x a whole purge": 0.333,  # One of three partitions, in one of the topics.
     "verify: CPU per post, ms": 3.8,
 }
 # One import is one transaction, and has a time limit.
