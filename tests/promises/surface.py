@@ -36,6 +36,7 @@ RELEASES = (
     "b666e76e",
     "c7c52665",
     "7f84d1ba",
+    "6741810c",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
