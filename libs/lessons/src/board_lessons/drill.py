@@ -37,6 +37,8 @@ class Drill:
     topics: tuple[str, ...] = ()  # The topics that the cluster map shows next to the drill.
     # The explanation for a run with replication factor 1, where the claim does not hold. None means that there is no such run.
     single: Text | None = None
+    background: Text | None = None  # Explains the terms that this drill is the first to use. It is shown before the question.
+    details: Text | None = None  # Continues `why` for readers who want more. It is folded.
 
 
 @dataclass(frozen=True)
