@@ -1,4 +1,4 @@
-"""The part of the stored story that needs format 13: the site's look and mode, a mail server, a thumbnail and a backup's note.
+"""The part of the stored story that needs format 13: the site's look and mode, a mail server, small pictures, a backup's note.
 
 `write_data` tells it to a release and records `observe`; `test_data` expects the same of today's code. The story has no set-up
 link, because a board with staff cannot have one.
@@ -40,10 +40,13 @@ print(json.dumps({"mode": current.load().mode, "mail_server": smtp.stored().argu
 
 
 def tell_story(board: RunningBoard, services: Services, picture_url: str) -> Json:
-    """Staff choose a name, a colour and a logo. Return the story with what the release shows of it."""
-    logged_in(board, WRITER).send("/mod/site", {"logo": ("logo.jpg", photo())}, site_name=NAME, accent=ACCENT)
+    """Staff choose a name, a colour, a logo and an avatar. Return the story with what the release shows of it."""
+    staff = logged_in(board, WRITER)
+    staff.send("/mod/site", {"logo": ("logo.jpg", photo())}, site_name=NAME, accent=ACCENT)
+    staff.send("/settings/profile", {"picture": ("me.jpg", photo())}, about="")
     services.manage("web", "shell", "--no-imports", "--command", STORE_MODE_AND_MAIL_SERVER)
-    story = {"thumbnail": f"{picture_url}/thumbnail"}
+    avatar_url = re.findall(r"/members/\d+/picture/\w+", staff.get("/settings/profile").text)[0]
+    story = {"thumbnail": f"{picture_url}/thumbnail", "avatar": avatar_url}
     observed = observe(board, services, story)
     assert (observed["name"], observed["accent"], observed["mode"]) == (NAME, ACCENT, "club")
     assert observed["mail_server"]["password"] == MAIL_PASSWORD
@@ -56,7 +59,8 @@ def observe(board: RunningBoard, services: Services, story: Json) -> Json:
         "name": board.made("web", "GET", "site")["name"],
         "accent": re.findall(r'data-accent="(\w+)"', page)[0],
         "logo": _digest_of(board, re.findall(r"/logo/\w+", page)[0]),
-        "thumbnail": _digest_of(board, story["thumbnail"]),
+        # The first fixture of format 13 has no avatar.
+        **{name: _digest_of(board, story[name]) for name in ("thumbnail", "avatar") if name in story},
     }
 
 
