@@ -28,7 +28,7 @@ FROM runtime AS broker
 COPY broker/docker /etc/kafka/docker
 # A checkout on Windows has other line ends and modes. Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
 RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bash /bin/sh && \
-    install -d -o board /app /var/lib/kafka/data /etc/kafka/secrets /etc/confluent/docker && mkdir -p /opt/kafka/bin && \
+    install -d -o board /app /drill-key /var/lib/kafka/data /etc/kafka/secrets /etc/confluent/docker && mkdir -p /opt/kafka/bin && \
     chown board configure && mv configure /etc/confluent/docker && ln -s "$PWD/run" "$PWD/launch" /etc/confluent/docker && \
     touch /etc/confluent/docker/bash-config /etc/kafka/kafka.properties && \
     ln -s /opt/venv/bin/tinykraft /usr/bin && ln -s "$PWD/tool" /usr/bin/zookeeper-server-start && \
@@ -36,6 +36,8 @@ RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bas
         get-offsets groups leader-election metadata-quorum reassign-partitions server-start share-groups storage topics transactions; \
     do ln -s "$PWD/tool" "/usr/bin/kafka-$name" && ln -s "$PWD/tool" "/opt/kafka/bin/kafka-$name.sh"; done
 COPY --from=broker-build /opt/venv /opt/venv
+# Only docker-compose.yml runs this (ADR 0131).
+COPY cli/src/board_cli/processes/container_parent.py /opt/board/
 # Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
 ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
 EXPOSE 9092
@@ -66,12 +68,14 @@ COPY --from=dependencies /opt/valkey-server /usr/local/bin/valkey-server
 FROM dependencies AS code
 COPY --from=wheel /wheel /wheel
 # A new volume takes over whom these directories belong to.
-RUN pip install --quiet --no-index --no-deps /wheel/*.whl && install -d -o board /keys/public /keys/private /data /data/ledger /brokers/broker-1
+RUN pip install --quiet --no-index --no-deps /wheel/*.whl && \
+    install -d -o board /keys/public /keys/private /data /data/ledger /drill-key /brokers/broker-1 /brokers/broker-4
 
 FROM code AS service
 ARG MEMBER
 WORKDIR /app/services/${MEMBER}
 COPY services/${MEMBER}/manage.py ./
+COPY cli/src/board_cli/processes/container_parent.py /opt/board/
 USER board
 ENTRYPOINT ["python3", "manage.py"]
 CMD ["web", "--host", "0.0.0.0", "--port", "8000"]

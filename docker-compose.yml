@@ -1,5 +1,5 @@
 # The board in containers: docker compose up --build --wait
-# Then: docker compose run --rm board seed, or groups, verify, load, jobs, token NAME, staff NAME.
+# Then: docker compose run --rm board seed, or groups, drill NAME, verify, load, jobs, token NAME, staff NAME.
 # A backup: docker compose run --rm -T board backup - > FILE; into a new project: docker compose run --rm -T restore - < FILE
 # Three brokers, PostgreSQL, Valkey, and the services with a web and a worker process each, some with periodic jobs as well.
 # Addresses as with ./board up.
@@ -25,7 +25,16 @@ x-ours: &ours
   pull_policy: never
   logging: *logging
 
+# Who uses the board. Drills (failure experiments) are on only if these say that it is a learner's own (ADR 0131).
+x-audience: &audience
+  # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
+  BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
+  BOARD_MODE: ${BOARD_MODE:-}
+  BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
+  BOARD_PROXY: ${BOARD_PROXY:-}
+
 x-service-environment: &service-environment
+  <<: *audience
   KAFKA_BOOTSTRAP_SERVERS: broker-1:19092,broker-2:19092,broker-3:19092
   VALKEY_URL: redis://valkey:6379/0
   # Written by the container `secrets`, and empty on a plain board.
@@ -47,14 +56,9 @@ x-service-environment: &service-environment
   BOARD_COMPOSE_BROKERS: 127.0.0.1:${BROKER_PORT:-9092},127.0.0.1:${BROKER_2_PORT:-9093},127.0.0.1:${BROKER_3_PORT:-9094}
   # With our own brokers, idle consumers use long polls.
   BOARD_COMPOSE_BROKER_IMAGE: ${BROKER_IMAGE:-board/broker}
-  # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
-  BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
   BOARD_CONSOLE: ${BOARD_CONSOLE:-}
-  BOARD_MODE: ${BOARD_MODE:-}
   # Where web finds the notes of backups and purges.
   BOARD_DATA: /data
-  BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
-  BOARD_PROXY: ${BOARD_PROXY:-}
   # What links begin with when there is no public address.
   BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-8000}
   # Tells the cookies of a restored board from those of its original on the same machine.
@@ -102,6 +106,11 @@ x-private-keys: &private-keys
 x-mail: &mail
   BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
   BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
+
+# Of the pages, which start drills through the container `drills`. It writes the token only while drills are on.
+x-control: &control
+  BOARD_CONTROL_URL: http://drills:8016
+  BOARD_CONTROL_TOKEN_FILE: /data/run/control-token
 
 # What a container waits for in another.
 x-states:
@@ -169,6 +178,7 @@ x-jobs: &jobs
 
 # Node 1, 2 and 3 differ in their names, in the port that this machine reaches them by, and in where their data is.
 x-broker-environment: &broker-environment
+  <<: *audience
   CLUSTER_ID: Ym9hcmQtZGVtby1jbHVzdA
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_LISTENERS: PLAINTEXT://:19092,EXTERNAL://:9092,CONTROLLER://:29093
@@ -204,7 +214,8 @@ x-broker: &broker
   logging: *logging
   # On a secured board that file makes every listener SASL_SSL. Kafka's images start with a script, ours with the program.
   # Our followers use long polls while the board is idle (ADR 0060).
-  entrypoint:
+  # The parent process lets drills kill and pause the broker. Where drills are off, it replaces itself with the broker.
+  entrypoint: &broker-entrypoint
     - sh
     - -ec
     - |
@@ -213,6 +224,8 @@ x-broker: &broker
       [ $$# = 0 ] || exec tinykraft "$$@"
       export KAFKA_REPLICA_FETCH_WAIT_MAX_MS=$${KAFKA_REPLICA_FETCH_WAIT_MAX_MS:-8000}
       export KAFKA_METADATA_MAX_IDLE_INTERVAL_MS=$${KAFKA_METADATA_MAX_IDLE_INTERVAL_MS:-10000}
+      parent=/opt/board/container_parent.py
+      [ ! -e $$parent ] || exec python3 -IS $$parent $${PARENT_OPTIONS:-} tinykraft start --short-waits
       exec tinykraft start --short-waits
     - broker
   depends_on: *secrets
@@ -230,7 +243,7 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "1"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-1:19092,EXTERNAL://127.0.0.1:${BROKER_PORT:-9092}
-    volumes: [broker-1:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
+    volumes: [broker-1:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro, drill-key:/drill-key:ro]
     ports: ["127.0.0.1:${BROKER_PORT:-9092}:9092", "127.0.0.1:${BROKER_METRICS_PORT:-9404}:9404"]
 
   broker-2:
@@ -240,7 +253,7 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "2"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-2:19092,EXTERNAL://127.0.0.1:${BROKER_2_PORT:-9093}
-    volumes: [broker-2:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
+    volumes: [broker-2:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro, drill-key:/drill-key:ro]
     ports: ["127.0.0.1:${BROKER_2_PORT:-9093}:9092", "127.0.0.1:${BROKER_2_METRICS_PORT:-9405}:9404"]
 
   broker-3:
@@ -250,8 +263,32 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "3"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-3:19092,EXTERNAL://127.0.0.1:${BROKER_3_PORT:-9094}
-    volumes: [broker-3:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
+    volumes: [broker-3:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro, drill-key:/drill-key:ro]
     ports: ["127.0.0.1:${BROKER_3_PORT:-9094}:9092", "127.0.0.1:${BROKER_3_METRICS_PORT:-9406}:9404"]
+
+  # The broker that the drill new-broker adds and removes again. At all other times this container runs no broker.
+  broker-4:
+    <<: *ours
+    image: board/broker
+    hostname: broker-4
+    entrypoint: *broker-entrypoint
+    command: []
+    environment:
+      <<: *broker-environment
+      PARENT_OPTIONS: --on-demand
+      KAFKA_NODE_ID: "4"
+      KAFKA_PROCESS_ROLES: broker
+      KAFKA_LISTENERS: PLAINTEXT://:19092
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-4:19092
+      KAFKA_LOG_DIRS: /var/lib/kafka/data/log
+    volumes: [broker-4:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro, drill-key:/drill-key:ro]
+    depends_on: *secrets
+    init: true
+    restart: unless-stopped
+    stop_grace_period: 15s
+    healthcheck:
+      <<: *health
+      test: [CMD, sh, -c, *probe, probe, test, -w, /var/lib/kafka/data]
 
   postgres:
     image: postgres:17
@@ -419,7 +456,7 @@ services:
     <<: *web
     image: board/web
     environment:
-      <<: [*web-environment, *mail]
+      <<: [*web-environment, *mail, *control]
     volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
     ports: ["${WEB_ADDRESS:-127.0.0.1}:${WEB_PORT:-8000}:8000"]
@@ -490,7 +527,8 @@ services:
     image: board/popular
     environment: &popular-environment
       <<: *service-environment
-    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro]
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
+    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro, drill-key:/drill-key:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
     ports: ["127.0.0.1:${POPULAR_PORT:-8003}:8000"]
 
@@ -498,7 +536,8 @@ services:
     <<: *worker
     image: board/popular
     environment: *popular-environment
-    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro]
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
+    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro, drill-key:/drill-key:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
 
   popular-jobs:
@@ -597,7 +636,7 @@ services:
       BOARD_COMMAND: docker compose run --rm board
     volumes: &commands-volumes
       [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
-       admin-secrets:/secrets:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
+       admin-secrets:/secrets:ro, drill-key:/drill-key, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, broker-4:/brokers/broker-4, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
 
   restore:
     <<: *ours
@@ -641,6 +680,20 @@ services:
       <<: *health
       test: [CMD, sh, -c, *probe, probe, test, -s, /data/purge/schedule.json]
 
+  drills:
+    <<: *ours
+    image: board/web
+    entrypoint: [python3, -m, board_cli.supervisor.compose_control]
+    command: []
+    init: true
+    restart: unless-stopped
+    environment: *commands-environment
+    volumes: *commands-volumes
+    depends_on: { republish: *completed, broker-4: *started }
+    healthcheck:
+      <<: *health
+      test: [CMD, sh, -c, *probe, probe, test, -e, /dev/shm/ready]
+
 volumes:
   web-password:
   article-password:
@@ -662,6 +715,9 @@ volumes:
   broker-1:
   broker-2:
   broker-3:
+  broker-4:
+  # The digest of the running drill's key, which the parent processes check.
+  drill-key:
   public-keys:
   private-keys:
   postgres:

@@ -21,7 +21,8 @@ MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if
 ONCE = {"acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
-RUNNING = {*BROKERS, "postgres", "valkey", "secrets", "purge", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
+WORKERS = tuple(f"{name}-worker" for name in SERVICES)
+RUNNING = {*BROKERS, "broker-4", "postgres", "valkey", "secrets", "purge", "drills", *SERVICES, *WORKERS, *JOBS}
 # A first build downloads every dependency.
 COMMAND_TIMEOUT_SECONDS = 1500
 

@@ -137,7 +137,7 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
             name for name, container in containers.items() if any(v["source"] == volume for v in container.get("volumes", []))
         }
 
-    operators = {"board", "restore", "republish", "purge"}  # The containers that run administrative commands.
+    operators = {"board", "restore", "republish", "purge", "drills"}  # The containers that run administrative commands.
     assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "secrets"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):
@@ -150,8 +150,21 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
             container_name for container_name in containers if container_name.startswith(name)
         } | {"secrets"}
     assert having("authority-secrets") == {"secrets"}
-    assert having("brokers-secrets") == {*BROKERS, "secrets"}
+    assert having("brokers-secrets") == {*BROKERS, "broker-4", "secrets"}
     assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics"}
+
+
+def test_no_container_is_privileged_or_has_dockers_socket(containers: Containers) -> None:
+    for name, container in containers.items():
+        assert not container.keys() & {"privileged", "cap_add", "pid", "devices", "security_opt"}, name
+        assert not any("docker.sock" in str(volume) for volume in container.get("volumes", [])), name
+
+
+def test_only_operator_containers_can_choose_the_key_of_a_drill(containers: Containers) -> None:
+    def can_write(container: dict[str, Any]) -> bool:
+        return any(volume["source"] == "drill-key" and not volume.get("read_only") for volume in container.get("volumes", []))
+
+    assert {name for name, container in containers.items() if can_write(container)} == {"board", "drills", "purge"}
 
 
 def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Containers) -> None:

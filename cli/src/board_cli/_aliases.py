@@ -7,6 +7,7 @@ ALIASES = {
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
+    "board_cli.drills.records:has_open": "board_cli.drills.processes:has_open",
     "board_cli.drills.view:ClusterView.__init__(tell)": "report",
     "board_cli.drills.view:ClusterView.all_brokers_agree(so)": "predicate",
     "board_cli.drills.view:ClusterView.all_say": "all_brokers_agree",

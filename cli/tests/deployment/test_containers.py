@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.__main__ import main
-from board_cli.deployment.containers import MARK
+from board_cli.deployment.containers import KUBERNETES_MARK, MARK
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
@@ -47,7 +47,13 @@ def test_stopped_board_is_reported_with_the_compose_command(monkeypatch: pytest.
         require_running(Path("/data"))
 
 
-@pytest.mark.parametrize("command", ["up", "down", "drill"])
+@pytest.mark.parametrize("command", ["up", "down", "brokers"])
 def test_commands_that_need_the_supervisor_are_rejected(command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert main([command, "--data", str(tmp_path)]) == 1
     assert f"{command} does not work under Docker Compose" in capsys.readouterr().err
+
+
+def test_drills_are_rejected_in_kubernetes(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv(KUBERNETES_MARK, "board")
+    assert main(["drill", "leader-dies"]) == 1
+    assert "drill does not work in Kubernetes" in capsys.readouterr().err

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 from board_cli.deployment.state import ProcessState, State
-from board_cli.drills import drill
+from board_cli.drills import processes
 
 from .fakes import ALL
 
@@ -30,7 +30,7 @@ def children(monkeypatch: pytest.MonkeyPatch) -> Iterator[Children]:
         processes = [ProcessState(name, "ready", running[name].pid if name in running else None) for name in started]
         return State(1, 8000, processes=processes)
 
-    monkeypatch.setattr(drill, "running_state", state)
+    monkeypatch.setattr(processes, "running_state", state)
     yield started
     for child in started.values():
         child.kill()

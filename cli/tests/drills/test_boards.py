@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.__main__ import build_parser
+from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.layout import Layout
 from board_cli.drills import boards
 from board_cli.errors import CliError
@@ -54,3 +55,30 @@ def test_error_suggests_commands_for_a_second_board_without_conflicts(tmp_path: 
     assert "acks" in boards.offered(second) and not second.ports().keys() & first.ports().keys()
     check_data_directory(second)
     check_data_directory(first)
+
+
+def under_compose(data: Path, offered: list[str] | None) -> DrillLayout:
+    layout = DrillLayout(data, external_broker="broker-1:19092")
+    if offered is not None:
+        layout.drill_directory.mkdir()
+        layout.offered_file.write_text(" ".join(offered))
+    return layout
+
+
+def test_under_compose_only_the_migrations_need_another_board(tmp_path: Path) -> None:
+    layout = under_compose(tmp_path, boards.under_compose(has_own_brokers=True))
+    assert DRILLS.keys() - set(boards.offered(layout)) == {"move-to-kafka", "move-back"}
+    with pytest.raises(CliError, match=r"\./board drill move-back --data"):
+        boards.check(layout, "move-back", 3)
+
+
+def test_under_compose_with_other_brokers_a_fault_is_given_as_a_command(tmp_path: Path) -> None:
+    layout = under_compose(tmp_path, boards.under_compose(has_own_brokers=False))
+    boards.check(layout, "three-copies", 3)
+    with pytest.raises(CliError, match="docker compose kill broker-"):
+        boards.check(layout, "leader-dies", 3)
+
+
+def test_under_compose_no_drill_runs_where_they_are_off(tmp_path: Path) -> None:
+    with pytest.raises(CliError, match="drills are off on this board"):
+        boards.check(under_compose(tmp_path, None), "one-post", 3)

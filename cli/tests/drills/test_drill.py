@@ -14,7 +14,7 @@ import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State
 from board_cli.drills import drill as drills
-from board_cli.drills import journal
+from board_cli.drills import journal, processes
 from board_cli.drills.drill import Drill
 from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.journal import Journal
@@ -106,10 +106,10 @@ def test_deletion_of_posts_is_reported_only_if_there_are_posts(
 
 
 def test_pid_of_raises_if_the_process_or_the_board_is_not_running(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(drills, "running_state", lambda layout: State(1, 8000, processes=[ProcessState("broker-1")]))
+    monkeypatch.setattr(processes, "running_state", lambda layout: State(1, 8000, processes=[ProcessState("broker-1")]))
     with pytest.raises(CliError, match="broker-1 is not running"):
         drill.pid_of("broker-1")
-    monkeypatch.setattr(drills, "running_state", lambda layout: None)
+    monkeypatch.setattr(processes, "running_state", lambda layout: None)
     with pytest.raises(CliError, match="stopped during the drill"):
         drill.pid_of("broker-1")
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from board_cli.drills import records
+from board_cli.drills import processes, records
 from board_cli.errors import CliError
 
 from .fakes import FakeDrill, record, snapshot
@@ -42,8 +42,8 @@ def test_one_post_raises_if_the_consumer_never_learned_of_it() -> None:
 def test_has_open_detects_an_open_file_in_the_directory(tmp_path: Path) -> None:
     (tmp_path / "article").mkdir()
     with (tmp_path / "article" / "db.sqlite3").open("w"):
-        assert records.has_open(os.getpid(), tmp_path / "article")
-    assert not records.has_open(os.getpid(), tmp_path / "article")
+        assert processes.has_open(os.getpid(), tmp_path / "article")
+    assert not processes.has_open(os.getpid(), tmp_path / "article")
 
 
 @pytest.mark.parametrize(

@@ -3,17 +3,24 @@
 import argparse
 import signal
 
-from board_cli.deployment.layout import BROKERS, HOST
+from board_cli.deployment import containers
+from board_cli.deployment.containers import DrillLayout
+from board_cli.deployment.layout import BROKERS
+from board_cli.deployment.membership import stored
 from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.processes.parent_client import Parents
 from board_cli.scaling import brokers
 from board_cli.scaling.running import RunningCluster
+from board_cli.scaling.spare import ComposeCluster
 from board_cli.terminal import Terminal, plain_table
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if containers.is_inside():
+        return _remove_spare(arguments)
     layout, state = require_running(arguments.data)
     if state.phase != "ready":
         raise CliError(f"the board is {state.phase}; try again when it is ready")
@@ -22,6 +29,27 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.action is not None:
         _change(cluster, arguments)
     _list(cluster, terminal)
+    return 0
+
+
+def _remove_spare(arguments: argparse.Namespace) -> int:
+    """Under Docker Compose, the only change is to remove the broker that an interrupted drill has left."""
+    membership = stored(arguments.data)
+    if membership is None or arguments.action != "remove" or arguments.id != membership.removing:
+        raise CliError(
+            "brokers does not work under Docker Compose, where docker-compose.yml fixes the three brokers; "
+            "`docker compose ps` shows them. A board of ./board up can add and remove brokers"
+        )
+    require_running(arguments.data)
+    layout = DrillLayout.of(arguments.data)
+    held = drill_lock.take_bare(layout)
+    try:
+        with Parents() as parents:
+            cluster = ComposeCluster(layout, parents, Terminal().say)
+            brokers.remove(cluster, arguments.id)
+    finally:
+        held.release()
+    cluster.say(f"broker {arguments.id} is removed")
     return 0
 
 
@@ -54,7 +82,7 @@ def _list(cluster: RunningCluster, terminal: Terminal) -> None:
     layout, snapshot = cluster.layout, cluster.snapshot()
     if not snapshot.brokers:
         raise CliError(f"no broker answers at {layout.bootstrap_servers}; see {PROGRAM} status")
-    addresses = {broker_id: f"{HOST}:{layout.broker_port(broker_id)}" for broker_id in layout.broker_ids}
+    addresses = {broker_id: layout.broker_address(broker_id) for broker_id in layout.broker_ids}
     addresses |= {broker.node_id: f"{broker.host}:{broker.port}" for broker in snapshot.brokers.values()}
     roles = {node.node_id: "voter" for node in snapshot.quorum.voters} if snapshot.quorum else dict.fromkeys(addresses, "unknown")
     partitions = snapshot.partitions.values()

@@ -15,8 +15,10 @@ from board_lessons.facts import cleaning_up, results
 from board_lessons.steps import LESSONS
 from board_lessons.text import Text
 
+from board_cli.deployment import containers
+from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.state import require_running
-from board_cli.drills import boards, drill_lock
+from board_cli.drills import boards, drill_lock, processes
 from board_cli.drills import run as drills
 from board_cli.drills.drill import Drill, Outcome
 from board_cli.terminal import Terminal, plain_table
@@ -38,6 +40,9 @@ def run(arguments: argparse.Namespace) -> int:
         _list(terminal, language)
         return 0
     layout, _ = require_running(arguments.data)
+    if containers.is_inside():
+        layout = DrillLayout.of(layout.data)
+        boards.refuse_club(layout)
     definition = DRILLS[arguments.name]
     boards.check(layout, definition.name, arguments.replicas)  # Refuses a drill that needs other brokers than this board has.
     for number in ENDING:
@@ -49,8 +54,10 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         _ask(terminal, definition, language)
         from_page = arguments.lock is not None
-        drill = Drill(layout, terminal, language, held_lock, arguments.replicas, topic=definition.topics[0], is_watched=from_page)
-        outcome = drills.measure(definition.name, drill)
+        with processes.of(layout, held_lock.journal) as reached:
+            replicas, topic = arguments.replicas, definition.topics[0]
+            drill = Drill(layout, terminal, language, held_lock, replicas, topic=topic, is_watched=from_page, processes=reached)
+            outcome = drills.measure(definition.name, drill)
         held_lock.report.finish(asdict(outcome))  # The report is the file from which others read the drill's state.
     except BaseException as error:
         held_lock.report.fail(str(error) or "the drill was interrupted")

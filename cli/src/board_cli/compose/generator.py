@@ -159,8 +159,26 @@ COMMANDS = """
       BOARD_COMMAND: docker compose run --rm board
     volumes: &commands-volumes
       [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
-       admin-secrets:/secrets:ro, LOGS, MOUNTS]
+       admin-secrets:/secrets:ro, drill-key:/drill-key, LOGS, broker-4:/brokers/broker-4, MOUNTS]
 """
+# The container that runs the drills (failure experiments) which the pages start. Where drills are off, it only sleeps.
+DRILLING = """
+  drills:
+    <<: *ours
+    image: board/IMAGE
+    entrypoint: [python3, -m, board_cli.supervisor.compose_control]
+    command: []
+    init: true
+    restart: unless-stopped
+    environment: *commands-environment
+    volumes: *commands-volumes
+    depends_on: { republish: *completed, broker-4: *started }
+    healthcheck:
+      <<: *health
+      test: [CMD, sh, -c, *probe, probe, test, -e, /dev/shm/ready]
+"""
+# Drills stop and observe this service. So its server and its worker run below a parent process, as the brokers do.
+DRILLED_SERVICE = "popular"
 # The container that periodically erases deleted data from all files. It counts as healthy once it has written its schedule.
 PURGING = """
   purge:
@@ -264,7 +282,7 @@ def _blocks(services: list[Service]) -> Iterator[str]:
         yield from _service(service, key_containers)
     dependencies = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
     log_mounts = ", ".join(f"broker-{node}:{BROKERS_DIRECTORY}/broker-{node}:ro" for node in range(1, BROKERS + 1))
-    commands = (COMMANDS + RESTORING + PURGING).replace("IMAGE", services[0].name).replace("MARK", MARK)
+    commands = (COMMANDS + RESTORING + PURGING + DRILLING).replace("IMAGE", services[0].name).replace("MARK", MARK)
     commands = commands.replace("STARTED", dependencies).replace("LOGS", log_mounts)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
     yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
@@ -314,7 +332,7 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
         lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
         lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
     elif service.keys and kind in ("web", "worker"):
-        lines += ["    environment:", f"      <<: [*{name}-environment, *mail]"]
+        lines += ["    environment:", f"      <<: [*{name}-environment, *mail{', *control' * (kind == 'web')}]"]
     else:
         lines += [f"    environment: *{name}-environment"]
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
@@ -324,6 +342,9 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
     # Web stores its uploads in the volume `data`, where the backup command reads them.
     volumes += ["data:/data"] * (service.keys and kind in ("web", "worker"))
+    if name == DRILLED_SERVICE and kind in ("web", "worker"):
+        lines += ["    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]"]
+        volumes += ["drill-key:/drill-key:ro"]
     lines += [f"    volumes: [{', '.join(volumes)}]"]
     if needs:
         lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 from board_cli.deployment import kafka_clients
-from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS
-from board_cli.deployment.layout import BROKERS, HOST, KAFKA_CONFIG
+from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS, SPARE_BROKER
+from board_cli.deployment.layout import HOST, KAFKA_CONFIG
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.errors import CliError
 from board_cli.securing import choice
@@ -22,7 +22,7 @@ USER_ID = 1000  # The user id in the images of the services and the brokers.
 # The listener names of docker-compose.yml. The first keeps its name on a secured board, because the image apache/kafka expects
 # other files for a listener whose name ends in SSL.
 LISTENERS = ("PLAINTEXT", "EXTERNAL", "CONTROLLER")
-HOSTS = (*(f"broker-{node}" for node in range(1, BROKERS + 1)), HOST, "localhost")
+HOSTS = (*(f"broker-{node}" for node in range(1, SPARE_BROKER + 1)), HOST, "localhost")
 
 
 def start(places: Secrets, keys: Path, brokers: Path) -> None:

@@ -3,9 +3,11 @@
 import os
 import socket
 from dataclasses import dataclass
+from pathlib import Path
 from urllib.parse import urlsplit
 
-from board_cli.deployment.layout import KAFKA_CONFIG, Layout
+from board_cli.deployment.layout import BROKERS, KAFKA_CONFIG, Layout, ProcessSpec
+from board_cli.deployment.membership import Membership, stored
 from board_cli.deployment.secret_paths import ADMIN
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
@@ -21,6 +23,9 @@ COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
     *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account"),
 )
+COMPOSE_COMMANDS = (*COMMANDS, "drill")
+BROKER_PORT, WORKER_PORT, POSTGRES_PORT = 19092, 8010, 5432  # The ports on the network of a Compose project.
+SPARE_BROKER = BROKERS + 1  # The id of the broker that a drill can add under Compose.
 
 
 @dataclass(frozen=True)
@@ -45,6 +50,40 @@ class ComposeLayout(Layout):
         if not os.path.exists(env.get("VALKEY_PASSWORD_FILE", "")):
             env.pop("VALKEY_PASSWORD_FILE", None)
         return env
+
+
+@dataclass(frozen=True)
+class DrillLayout(ComposeLayout):
+    """A board under Compose as a drill (failure experiment) sees it. Unlike other commands, a drill knows each broker."""
+
+    @classmethod
+    def of(cls, data: Path) -> "DrillLayout":
+        return cls(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
+
+    @property
+    def membership(self) -> Membership:
+        return stored(self.data) or Membership.initial(BROKERS)
+
+    def broker_address(self, broker_id: int) -> str:
+        return f"{self.broker_name(broker_id)}:{BROKER_PORT}"
+
+    def broker_directory(self, broker_id: int) -> Path:
+        volume = Path(BROKERS_DIRECTORY, self.broker_name(broker_id))
+        # A removed broker's directory is deleted, which a mount point cannot be.
+        return volume / "log" if broker_id == SPARE_BROKER else volume
+
+    @property
+    def control_host(self) -> str:
+        return "drills"
+
+    @property
+    def offered_file(self) -> Path:
+        """The names of the drills that this board can run. It exists only where drills are on."""
+        return self.drill_directory / "offered"
+
+    def processes(self) -> list[ProcessSpec]:
+        """Docker starts the processes, so there are none for a command to start or restart."""
+        return []
 
 
 def is_inside() -> bool:
@@ -78,14 +117,9 @@ def require_offered(command: str) -> None:
             f"{command} does not work in Kubernetes; these do: {', '.join(COMMANDS)}. "
             "`kubectl get pods` shows the processes, and the value kafka.replicas sets the number of brokers"
         )
-    if is_inside() and command == "brokers":
+    if is_inside() and command not in (*COMPOSE_COMMANDS, "brokers"):  # `brokers` refuses by itself, with one exception.
         raise CliError(
-            "brokers does not work under Docker Compose, where docker-compose.yml fixes the three brokers; "
-            "`docker compose ps` shows them. A board of ./board up can add and remove brokers"
-        )
-    if is_inside() and command not in COMMANDS:
-        raise CliError(
-            f"{command} does not work under Docker Compose; these do: {', '.join(COMMANDS)}. "
+            f"{command} does not work under Docker Compose; these do: {', '.join(COMPOSE_COMMANDS)}. "
             "`docker compose ps`, `up` and `down` show, start and stop the containers"
         )
 

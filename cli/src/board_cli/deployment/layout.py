@@ -130,17 +130,27 @@ class Layout:
     def metrics_port(self, broker_id: int) -> int:
         return self.port_base + METRICS_PORT_OFFSET + broker_id - 1
 
+    def broker_address(self, broker_id: int) -> str:
+        return f"{HOST}:{self.broker_port(broker_id)}"
+
     @property
     def bootstrap_servers(self) -> str:
-        return self.external_broker or ",".join(f"{HOST}:{self.broker_port(broker_id)}" for broker_id in self.broker_ids)
+        return self.external_broker or ",".join(map(self.broker_address, self.broker_ids))
 
     def broker_name(self, broker_id: int) -> str:
         """The name of a broker's process, log, and directory."""
         return f"broker-{broker_id}" if self.brokers > 1 or broker_id > 1 else "broker"
 
+    def broker_directory(self, broker_id: int) -> Path:
+        return self.data / self.broker_name(broker_id)
+
     @property
     def valkey_port(self) -> int:
         return self.port_base + VALKEY_PORT_OFFSET
+
+    @property
+    def control_host(self) -> str:
+        return HOST
 
     @property
     def control_port(self) -> int:

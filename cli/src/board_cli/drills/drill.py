@@ -1,14 +1,13 @@
 """The toolkit that each drill (failure experiment) gets: it kills, suspends and restores processes, and reports each step.
 
-Each change is written to a journal before it is made, so that the supervisor (the process of `./board up`) can undo it if the
-drill dies. Each drill answers a multiple-choice question of a lesson. `view` polls snapshots of the cluster.
+Each drill answers a multiple-choice question of a lesson. `view` polls snapshots of the cluster. `processes` reaches the board's
+processes, and ensures that a fault ends even if the drill dies.
 """
 
-import os
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 
 from board_lessons.drill import SINGLE
@@ -17,13 +16,14 @@ from board_lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
 from board_cli.deployment.layout import BROKERS, Layout
-from board_cli.deployment.state import ProcessState, running_state
+from board_cli.deployment.state import ProcessState
 from board_cli.drills import texts
 from board_cli.drills.direct import DirectWriting
 from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.people import People
 from board_cli.drills.posting import INTERVAL_SECONDS, Posting
 from board_cli.drills.process_log import ProcessLog
+from board_cli.drills.processes import Processes, SupervisedProcesses, running_pid
 from board_cli.drills.tail import Place, Tail
 from board_cli.drills.view import ClusterView
 from board_cli.errors import CliError
@@ -62,6 +62,7 @@ class Drill:
         *,
         topic: str = TOPIC,
         is_watched: bool = False,
+        processes: Processes | None = None,
     ) -> None:
         """Leader changes are reported only for `topic`. `is_watched` means that a user follows the drill on a web page."""
         self.layout = layout
@@ -69,7 +70,8 @@ class Drill:
         self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
         self._is_watched = is_watched
         self._terminal, self._language = terminal, language
-        self._journal, self._report_file = lock.journal, lock.report
+        self.processes = processes or SupervisedProcesses(layout, lock.journal)
+        self._report_file = lock.report
         self._people: People | None = None
         self._began = time.monotonic()
 
@@ -108,28 +110,21 @@ class Drill:
 
     def log_of(self, name: str) -> ProcessLog:
         """Return a reader of the lines that this process logs from now on."""
-        return ProcessLog(self.layout.log_directory / f"{self.layout.process_of(name).replace(' ', '-')}.log")
+        return self.processes.log(name)
 
     def process(self, name: str) -> ProcessState:
         """Return the state of the process with this name. Raises CliError if the board has stopped."""
-        state = running_state(self.layout)
-        if state is None:
-            raise CliError("the board stopped during the drill")
-        name = self.layout.process_of(name)
-        return next(process for process in state.processes if process.name == name)
+        return self.processes.state(name)
 
     def pid_of(self, name: str) -> int:
         """Return the id of the process with this name. Raises CliError if it is not running."""
-        pid = self.process(name).pid
-        if pid is None:
-            raise CliError(f"{name} is not running; see {PROGRAM} status")
-        return pid
+        return running_pid(self.process(name))
 
     def end(self, name: str, number: signal.Signals) -> None:
-        """Send SIGKILL or SIGTERM to a process. The supervisor restarts it."""
+        """Send SIGKILL or SIGTERM to a process. It is started again."""
         pid = self.pid_of(name)
         self.report(texts.KILL if number == signal.SIGKILL else texts.TERMINATE, name=name, pid=pid)
-        os.kill(pid, number)
+        self.processes.end(name, number)
 
     @contextmanager
     def suspended(self, *broker_ids: int) -> Iterator[None]:
@@ -137,27 +132,26 @@ class Drill:
         names = [self.layout.broker_name(broker_id) for broker_id in broker_ids]
         pids = {name: self.pid_of(name) for name in names}
         try:
-            for name, pid in pids.items():
-                self.report(texts.SUSPEND, name=name, pid=pid)
-                self._journal.suspend(pid)
-            yield
+            with ExitStack() as stack:
+                for name, pid in pids.items():
+                    self.report(texts.SUSPEND, name=name, pid=pid)
+                    stack.enter_context(self.processes.suspended(name))
+                yield
         finally:
-            self._journal.resume()
             for name in names:
                 self.report(texts.RESUME, name=name)
 
     @contextmanager
     def held(self, name: str, number: signal.Signals = signal.SIGTERM) -> Iterator[None]:
-        """End a process, and keep the supervisor from restarting it until the block ends."""
+        """End a process, and keep it from being restarted until the block ends."""
         name = self.layout.process_of(name)
-        self._journal.hold(name)
         try:
-            self.end(name, number)
-            self._wait_for(name, lambda process: process.pid is None, "ended")
-            yield
-            self.linger()
+            with self.processes.held(name):
+                self.end(name, number)
+                self._wait_for(name, lambda process: process.pid is None, "ended")
+                yield
+                self.linger()
         finally:
-            self._journal.release(name)
             self.report(texts.START, name=name)
         self.wait_ready(name)
 
@@ -211,7 +205,7 @@ class Drill:
         return {"taken": writing.taken, "refused": writing.refused, "lost": lost, "silence_seconds": silence}
 
     def restart(self, broker_id: int, timeout_seconds: float = BACK_SECONDS) -> None:
-        """Stop a broker gracefully, and wait until the supervisor has restarted it and it is in sync. Raises CliError."""
+        """Stop a broker gracefully, and wait until it has been restarted and is in sync. Raises CliError."""
         name = self.layout.broker_name(broker_id)
         pid = self.pid_of(name)
 

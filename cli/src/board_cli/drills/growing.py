@@ -11,7 +11,6 @@ from board_cli.drills.drill import SHORT_SECONDS, Drill, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.scaling import brokers
-from board_cli.scaling.running import RunningCluster
 from board_cli.services import TOPICS
 
 EMPTY_SECONDS = 3.0  # How long to watch whether the new broker gets replicas without a rebalance.
@@ -21,7 +20,7 @@ AT_ONCE, AFTER_REASSIGNMENT, NEVER = range(3)  # Indexes of the answers in `boar
 
 
 def new_broker(drill: Drill) -> Outcome:
-    cluster = RunningCluster(drill.layout)
+    cluster = drill.processes.cluster()
     broker_id = brokers.free_id(drill.layout)
     with drill.posting() as posting:
         drill.report(texts.ADD_BROKER, broker=broker_id)

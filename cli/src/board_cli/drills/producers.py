@@ -15,7 +15,6 @@ from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import Cluster, Partition
 
 from board_cli.deployment import kafka_clients
-from board_cli.deployment.layout import HOST
 from board_cli.drills import playground, texts
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
@@ -36,7 +35,7 @@ def one_address(drill: Drill) -> Outcome:
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
     non_leader = next(node for node in drill.layout.broker_ids if node != partition.leader)
-    address = f"{HOST}:{drill.layout.broker_port(non_leader)}"
+    address = drill.layout.broker_address(non_leader)
     drill.report(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
     brokers = writer.known_brokers()
@@ -95,13 +94,13 @@ def three_copies(drill: Drill) -> Outcome:
     if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
         raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     drill.report(texts.RECORD_WRITTEN, value=text, topic=topic)
-    directories = {node: drill.layout.data / drill.layout.broker_name(node) / f"{topic}-0" for node in drill.layout.broker_ids}
+    directories = {node: drill.layout.broker_directory(node) / f"{topic}-0" for node in drill.layout.broker_ids}
     for _ in attempts(AT_ONCE_SECONDS, POLL_SECONDS):
         files = {broker: path for broker, directory in directories.items() if (path := _file_with(text.encode(), directory))}
         if len(files) == len(directories):
             break
     for broker, path in files.items():
-        drill.report(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
+        drill.report(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.broker_directory(broker).parent))
     answer = copies(len(files))
     return Outcome(answer, answer == ON_THREE, {"copies": len(files), "brokers": ", ".join(map(str, files))})
 

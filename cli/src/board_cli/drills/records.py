@@ -5,11 +5,9 @@ measurements)`. The answer is one of the indexes defined above the drill. `drill
 `tail.of(keys, n)` waits for n records with these keys. `drill.linger` pauses for a user who is watching. Posts are articles.
 """
 
-import os
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
-from pathlib import Path
 
 from board_cli.drills import texts
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
@@ -44,7 +42,7 @@ def one_post(drill: Drill) -> Outcome:
         drill.report(texts.POST_IN_THE_LOG, record=records[0], milliseconds=delays["log"])
         delays |= _wait_for_readers(drill, records[0], began)
     was_called = request_id in log.new_text()  # A service that is called writes the id of the request to its log.
-    has_database_open = any(has_open(drill.pid_of(name), drill.layout.data / "article") for name in (READER, f"{READER} worker"))
+    has_database_open = any(drill.processes.uses_database(name, "article") for name in (READER, f"{READER} worker"))
     answer = way_of_learning(called=was_called, reads_database=has_database_open, has_read_event=READER in delays)
     return Outcome(answer, answer == READ_EVENT, {f"{name}_ms": milliseconds for name, milliseconds in delays.items()})
 
@@ -68,16 +66,6 @@ def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, i
         if len(delays) >= len(GROUPS):
             break
     return delays
-
-
-def has_open(pid: int, directory: Path) -> bool:
-    for link in Path(f"/proc/{pid}/fd").glob("*"):
-        try:
-            if Path(os.readlink(link)).is_relative_to(directory):
-                return True
-        except OSError:  # closed meanwhile
-            continue
-    return False
 
 
 def _milliseconds(began: float) -> int:

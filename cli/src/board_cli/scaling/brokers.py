@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from board_cli.clients.queues import NAMESPACE
 from board_cli.deployment import apache_kafka, kafka_clients
-from board_cli.deployment.layout import BROKERS, HOST, MIN_ISR, Layout
+from board_cli.deployment.layout import BROKERS, MIN_ISR, Layout
 from board_cli.deployment.membership import BROKER_IDS
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -50,7 +50,7 @@ def free_id(layout: Layout) -> int:
     free_ids = [broker_id for broker_id in BROKER_IDS if broker_id not in used_ids]
     for broker_id in sorted(free_ids, key=lambda broker_id: (broker_id < max(used_ids), broker_id)):
         ports = (layout.broker_port(broker_id), layout.controller_port(broker_id), layout.metrics_port(broker_id))
-        if (directory := layout.data / layout.broker_name(broker_id)).exists():
+        if (directory := layout.broker_directory(broker_id)).exists():
             problem = f"{directory} is not of a broker of this board; move it away"
         elif busy_ports := [port for port in ports if port_problem(port)]:
             problem = f"broker {broker_id} needs port {busy_ports[0]}, which is not available; stop the process that uses it"
@@ -63,7 +63,7 @@ def start(cluster: RunningCluster, broker_id: int, **unfinished: int) -> None:
     """Start a broker, and wait until it is unfenced. `unfinished`: fields of `Membership` to store in the same write."""
     layout, name = cluster.layout, cluster.layout.broker_name(broker_id)
     verb = "continuing with" if broker_id in layout.broker_ids else "starting"
-    cluster.say(f"{verb} {name} at {HOST}:{layout.broker_port(broker_id)}")
+    cluster.say(f"{verb} {name} at {layout.broker_address(broker_id)}")
     cluster.record(brokers=tuple(sorted({*layout.broker_ids, broker_id})), **unfinished)
     cluster.wait(lambda: name in (states := cluster.processes()) and states[name].status == "ready", f"{name} to start")
     cluster.snapshot_with(lambda snapshot: broker_id in snapshot.alive, f"{name} to join the cluster")
@@ -128,11 +128,12 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.brokers, f"{name} to be unregistered")
     if was_controller:
         spread_leaders(layout, lambda: None)  # Elects the preferred leaders, because `replace_voter` restarted brokers.
+    directory = layout.broker_directory(broker_id)
     try:
-        if (layout.data / name).exists():
-            shutil.rmtree(layout.data / name)
+        if directory.exists():
+            shutil.rmtree(directory)
     except OSError as error:
-        raise CliError(f"{layout.data / name} cannot be deleted ({error}); delete it yourself") from error
+        raise CliError(f"{directory} cannot be deleted ({error}); delete it yourself") from error
     cluster.record(removing=None, is_of_drill=False)
 
 

@@ -1,12 +1,13 @@
 """The supervisor's HTTP API, through which the web pages start a drill (failure experiment) and read its report.
 
 A request needs the token from a file that only the board's owner can read. It also needs a loopback Host header, because a page
-of another site could reach this port by DNS rebinding.
+of another site could reach this port by DNS rebinding. Under Docker Compose, the Host is the name of the container `drills`.
 """
 
 import hmac
 import json
 import secrets
+import signal
 import socket
 from dataclasses import asdict
 from http import HTTPStatus
@@ -16,7 +17,8 @@ from urllib.parse import urlsplit
 
 from board_lessons.drills import DRILLS
 
-from board_cli.deployment.layout import BROKERS, HOST, Layout
+from board_cli.deployment.containers import DrillLayout
+from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
@@ -40,7 +42,7 @@ class Control:
         self._layout = layout
         self._drill: Child | None = None
         try:
-            self._server = Server(HOST, layout.control_port, self.respond)
+            self._server = Server(layout.control_host, layout.control_port, self.respond)
         except OSError as error:
             raise CliError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
         self._token = _new_token(layout.control_token_file)
@@ -56,16 +58,19 @@ class Control:
             self._drill = None
 
     def close(self) -> None:
-        """End the drill that runs, wherever it was started, and close the control port."""
+        """End the drill that runs on this machine or in this container, and close the control port."""
         self._server.close()
-        drill_lock.end(self._layout)
+        if not isinstance(self._layout, DrillLayout):  # The lock's process id may be that of another container.
+            drill_lock.end(self._layout)
         if self._drill is not None:
+            self._drill.signal(signal.SIGTERM)
             self._drill.ends_within(drill_lock.END_SECONDS)
         self._layout.control_token_file.unlink(missing_ok=True)
 
     def respond(self, request: Request) -> Response:
-        if not _is_loopback(request.headers.get("Host", "")):
-            return Response(HTTPStatus.FORBIDDEN, {"title": f"Host is not allowed: {', '.join(sorted(LOOPBACK))} are"})
+        hosts = LOOPBACK | {self._layout.control_host}
+        if _host_name(request.headers.get("Host", "")) not in hosts:
+            return Response(HTTPStatus.FORBIDDEN, {"title": f"Host is not allowed: {', '.join(sorted(hosts))} are"})
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme != "Bearer" or not hmac.compare_digest(token.encode(), self._token.encode()):
             return Response(HTTPStatus.UNAUTHORIZED, {"title": "Authorization: the Bearer token of the control port is needed"})
@@ -129,11 +134,11 @@ def _parse_start(layout: Layout, body: bytes) -> tuple[str, int, str]:
     return name, replicas, by
 
 
-def _is_loopback(host: str) -> bool:
+def _host_name(header: str) -> str | None:
     try:
-        return urlsplit(f"//{host}").hostname in LOOPBACK
+        return urlsplit(f"//{header}").hostname
     except ValueError:
-        return False
+        return None
 
 
 def _new_token(path: Path) -> str:

@@ -28,6 +28,10 @@ WITHOUT_TOOLS = Text(
     "Kafka 도구가 없다면 연습용 보드를 따로 켜서 측정할 수 있습니다.",
     "Without Kafka's tools, a second board can measure the same.",
 )
+WITH_PYTHON = Text(
+    "Python이 있다면 연습용 게시판을 따로 켜서 측정할 수도 있습니다.",
+    "If you have Python, a second board can also measure it.",
+)
 
 
 @dataclass(frozen=True)
@@ -80,10 +84,10 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
     return (*lines, where.start) if kills_a_broker and where.start else lines
 
 
-def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
+def on_second_board(drill: Drill, language: str | None = None, program: str = PROGRAM) -> tuple[str, ...]:
     """Return commands that run the drill on a temporary installation with its own brokers. `language` defaults to the shell's."""
     return (
-        f"BOARD_UPLOADS= BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
-        f"{PROGRAM} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
-        f"{PROGRAM} down --data {SECOND_DATA}",
+        f"BOARD_UPLOADS= BOARD_BOOTSTRAP_SERVERS= {program} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
+        f"{program} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
+        f"{program} down --data {SECOND_DATA}",
     )

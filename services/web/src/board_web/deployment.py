@@ -103,7 +103,7 @@ def is_published_on_loopback() -> bool:
 
 
 def control() -> Control | None:
-    """Return the supervisor's control port, or None if there is none, as in containers or where drills are turned off."""
+    """Return the control port of the drills, or None if there is none, as in Kubernetes."""
     if not os.environ.get(CONTROL_VARIABLE):
         return None
     return Control(environment.url(CONTROL_VARIABLE, ("http",)), Path(environment.text(CONTROL_TOKEN_VARIABLE)))

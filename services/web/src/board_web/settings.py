@@ -154,10 +154,10 @@ HELM_RELEASE = os.environ.get("BOARD_IN_KUBERNETES", "")
 # The board's data directory, for the page about its health. Empty where this process does not have it.
 DATA_DIRECTORY = os.environ.get("BOARD_DATA", "")
 
-# The port on which the process supervisor starts drills (failure experiments), or None. It exists only on a personal machine,
-# where the first user to sign up becomes staff (ADR 0033).
+# The port on which the process supervisor, or the container `drills`, starts drills (failure experiments), or None.
 CONTROL = control()
-FIRST_IS_STAFF = CONTROL is not None and not PROXIES
+# Under the supervisor, the first user to sign up is at the machine and becomes staff (ADR 0033). A container cannot know that.
+FIRST_IS_STAFF = CONTROL is not None and not PROXIES and not COMPOSE_BROKERS
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
 SILENCED_SYSTEM_CHECKS += ["templates.W003"]  # The template library `i18n` replaces Django's on purpose.

@@ -341,6 +341,33 @@ def test_commands_come_with_their_prerequisites_and_the_published_addresses(gues
     assert "TimeoutException" in guest.get("/learn/4").text
 
 
+def test_under_compose_a_member_at_the_machine_starts_a_drill(join: Any, control: ControlPort, settings: Any) -> None:
+    member = at_the_machine(join("jun_h"))
+    settings.COMPOSE_BROKERS = PUBLISHED
+    member.client.defaults["REMOTE_ADDR"] = "172.18.0.1"  # Docker's gateway.
+    predict_and_start(member)
+    assert control.orders == []
+    settings.CONSOLE_IS_LOCAL = True  # The pages are published on the loopback interface only.
+    predict_and_start(member)
+    assert [order["name"] for order in control.orders] == ["leader-dies"]
+
+
+@pytest.mark.parametrize("reason", ["club", "no token", "other brokers"])
+def test_under_compose_a_lesson_without_its_drill_shows_the_fault_as_a_command(
+    join: Any, control: ControlPort, settings: Any, reason: str
+) -> None:
+    staff = join("minji", is_staff=True)
+    settings.COMPOSE_BROKERS = PUBLISHED
+    if reason == "club":
+        settings.MODE = "club"
+    elif reason == "no token":
+        settings.CONTROL.token_file.unlink()
+    else:
+        control.offered = ["one-post"]
+    predict_and_start(staff)
+    assert control.orders == [] and "docker compose kill broker-$id" in staff.get("/learn/12").text
+
+
 def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> None:
     text = guest.get("/learn/12").text
     # Korean: "this page's commands create the topic"

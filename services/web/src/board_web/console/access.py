@@ -56,8 +56,12 @@ def may_start_drills(request: HttpRequest) -> bool:
 
 
 def _is_at_this_machine(request: HttpRequest) -> bool:
-    """Whether the visitor is on the server itself. The Host header can be forged, so the peer address is checked too."""
-    return not settings.PROXIES and is_loopback(request.META.get("REMOTE_ADDR", "")) and not _is_from_elsewhere(request)
+    """Whether the visitor is on the server itself. The Host header can be forged, so the peer address is checked too.
+
+    A container sees Docker's address as the peer. There it counts that the port is published on the loopback interface only.
+    """
+    is_local = settings.CONSOLE_IS_LOCAL or is_loopback(request.META.get("REMOTE_ADDR", ""))
+    return is_local and not settings.PROXIES and not _is_from_elsewhere(request)
 
 
 def _is_public(request: HttpRequest) -> bool:

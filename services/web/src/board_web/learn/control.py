@@ -1,6 +1,6 @@
 """Client for the process supervisor's control port, which starts drills (failure experiments) and reports on them.
 
-Only a board that runs under its own supervisor, without containers, has this port.
+Under Docker Compose, the container `drills` serves this port. A board in Kubernetes has none.
 """
 
 from dataclasses import dataclass
@@ -12,6 +12,7 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.clients.http import Refused, ask
 from board_web.deployment import Control
+from board_web.site import mode
 
 RUNNING, FAILED = "running", "failed"
 
@@ -43,6 +44,13 @@ class NotPossible(Exception):
     """This board cannot run the drill; the message says why."""
 
 
+def _port() -> Control | None:
+    """Return the control port, unless drills are off. Under Docker Compose they are off for a club, and without a token."""
+    port: Control | None = settings.CONTROL
+    is_off = port is not None and settings.COMPOSE_BROKERS and (mode.is_club() or not port.token_file.exists())
+    return None if is_off else port
+
+
 def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> Any:
     """Send a request to the supervisor. Raises Refused if it rejects it, and Unavailable if it is down."""
     try:
@@ -55,10 +63,10 @@ def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> A
 
 def status() -> tuple[Run | None, list[str]]:
     """Return the latest run and the names of the available drills. Raises Unavailable if the supervisor fails."""
-    if settings.CONTROL is None:
+    if (port := _port()) is None:
         return None, []
     try:
-        found = _ask(settings.CONTROL, "GET")
+        found = _ask(port, "GET")
     except Refused as refusal:
         raise Unavailable(f"the supervisor has refused: {refusal}") from refusal
     return None if found["run"] is None else Run(**found["run"]), found["offered"]
@@ -71,10 +79,10 @@ def latest() -> Run | None:
 
 def start(name: str, replicas: int, by: str) -> Run:
     """Start a drill. Raises Busy, NotPossible, or Unavailable if the supervisor is down."""
-    if settings.CONTROL is None:
+    if (port := _port()) is None:
         raise NotPossible("this board has no control port")
     try:
-        return Run(**_ask(settings.CONTROL, "POST", {"name": name, "replicas": replicas, "by": by}))
+        return Run(**_ask(port, "POST", {"name": name, "replicas": replicas, "by": by}))
     except Refused as refusal:
         if refusal.status == HTTPStatus.CONFLICT:
             raise Busy from refusal

@@ -13,6 +13,7 @@ from board_lessons import source, tools
 from board_lessons.drill import SINGLE, Drill
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
+from board_lessons.text import Text
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -136,9 +137,20 @@ def _running(this_drill: Drill, user_name: str) -> Run | None:
     return run if run is not None and run.is_running and (run.name, run.by) == (this_drill.name, user_name) else None
 
 
-def _topics(this_drill: Drill, run: Run | None) -> tuple[str, ...]:
+def _has_supervisor(gate: Gate) -> bool:
+    """Return whether a drill can be run for the visitor. Otherwise, the page shows commands for Kafka's tools in its place."""
+    return settings.CONTROL is not None and not (settings.COMPOSE_BROKERS and gate == Gate.SHELL)
+
+
+def _why_second_board() -> Text:
+    if settings.COMPOSE_BROKERS:
+        return tools.WITH_PYTHON
+    return tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED
+
+
+def _topics(this_drill: Drill, run: Run | None, gate: Gate) -> tuple[str, ...]:
     """Return the topics that the drill affects, or else those that the shell commands for copying create."""
-    if settings.CONTROL is None:  # No supervisor is configured.
+    if not _has_supervisor(gate):
         return tools.topics(this_drill) or this_drill.topics
     return (SINGLE,) if run is not None and run.name == this_drill.name and run.replicas == 1 else this_drill.topics
 
@@ -157,7 +169,7 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
     replicated_result = predictions.result(this_drill.name)
     run = drill_state.run  # The supervisor's latest run, which may be of another drill or visitor.
     measured_index = result.outcome["answer"] if result is not None and result.outcome is not None else None
-    topics = _topics(this_drill, run)
+    topics = _topics(this_drill, run, drill_state.gate)
     snapshot = drill_state.snapshot  # The cluster's last polled state.
     context |= {
         "drill": this_drill,
@@ -175,8 +187,8 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
         "source": source.function(this_drill),  # The drill's source code.
         "commands": tools.commands(this_drill, _broker_addresses(drill_state)),
         "needed": tools.NEEDED,  # A sentence on what the commands require.
-        "has_supervisor": settings.CONTROL is not None,
-        "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,
+        "has_supervisor": _has_supervisor(drill_state.gate),
+        "why_second_board": _why_second_board(),
         "second_board": tools.on_second_board(this_drill, get_language()),  # Commands to run it on a practice installation.
         "problem": problem,
         "follows": drill_state.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),  # Auto-refresh.

@@ -11,6 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from board_web.deployment import absolute
+from board_web.site import mode
 from board_web.site.current import current
 
 
@@ -20,6 +21,7 @@ class SiteOutput(serializers.Serializer[Any]):
     rules = serializers.CharField(help_text="Markdown.")
     url = serializers.CharField(help_text="What links to the board's pages begin with.")
     is_public = serializers.BooleanField(help_text="Whether `url` is for other machines as well.")
+    is_club = serializers.BooleanField(help_text="Whether the board serves a club rather than learners of Kafka.")
 
 
 class SiteView(APIView):
@@ -33,4 +35,5 @@ class SiteView(APIView):
         """Its name, its rules and its address."""
         site = current.site
         found = {"name": site.name, "tagline": site.tagline, "rules": site.rules}
-        return Response(SiteOutput(found | {"url": absolute(None, ""), "is_public": bool(settings.PUBLIC_URL)}).data)
+        audience = {"is_public": bool(settings.PUBLIC_URL), "is_club": mode.is_club()}
+        return Response(SiteOutput({**found, "url": absolute(None, ""), **audience}).data)

@@ -1,0 +1,55 @@
+"""The program of the container `drills` under Docker Compose, which does for drills what the supervisor does under `./board up`.
+
+It serves the control port through which web starts a drill (failure experiment), and removes a broker that an interrupted drill
+has left. It also writes down which drills this board offers, so that `board drill` need not trust the variables of its shell.
+Where drills are off, it offers none and only sleeps (ADR 0131).
+"""
+
+import contextlib
+import os
+import signal
+import sys
+from pathlib import Path
+
+from board_cli.deployment.containers import DrillLayout
+from board_cli.drills import boards
+from board_cli.errors import CliError
+from board_cli.files import write_atomically
+from board_cli.installation import default_data
+from board_cli.processes.container_parent import drills_are_on
+from board_cli.supervisor.control import Control
+from board_cli.supervisor.drill_broker import DrillBrokerRemover
+from board_cli.terminal import Terminal
+
+OWN_BROKER_IMAGE = "board/broker"  # Other images, such as Apache Kafka's, have no parent process.
+READY_FILE = Path("/dev/shm/ready")  # noqa: S108 - for the health check; the directory is empty whenever a container starts
+TICK_SECONDS = 3.0
+
+
+def serve(layout: DrillLayout) -> None:
+    """Run until the container is stopped. Raises CliError or OSError if the volume `data` cannot be used."""
+    for directory in (layout.control_token_file.parent, layout.drill_directory, layout.log_directory):
+        directory.mkdir(exist_ok=True)
+    layout.control_token_file.unlink(missing_ok=True)  # Without the token, web shows no buttons.
+    if not drills_are_on(os.environ):
+        layout.offered_file.unlink(missing_ok=True)
+        READY_FILE.touch()
+        os.execvp("sleep", ["sleep", "infinity"])
+    has_own_brokers = os.environ["BOARD_COMPOSE_BROKER_IMAGE"].partition(":")[0] == OWN_BROKER_IMAGE
+    write_atomically(layout.offered_file, " ".join(boards.under_compose(has_own_brokers=has_own_brokers)))
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
+    with (
+        contextlib.closing(Control(layout)) as control,
+        contextlib.closing(DrillBrokerRemover(layout, Terminal().say)) as remover,
+    ):
+        READY_FILE.touch()
+        while True:
+            remover.tick(layout.membership)
+            control.serve(TICK_SECONDS)
+
+
+if __name__ == "__main__":
+    try:
+        serve(DrillLayout.of(default_data()))
+    except (CliError, OSError) as error:
+        sys.exit(f"board: {error}")
