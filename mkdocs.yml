@@ -69,6 +69,8 @@ nav:
       - 한국어:
           - docs/getting-started.ko.md
           - docs/learn/README.ko.md
+          - docs/overview.ko.md
+          - docs/tours/event.ko.md
           - docs/examples.ko.md
   - Django:
       - Publish events: docs/outbox.md

@@ -2,7 +2,7 @@
 
 A walkthrough ("walk") is a page that leads the reader through the code. A drill is a scripted failure experiment, whose `code`
 names the function that it demonstrates. A reference's path is relative to the repository or to one of the source directories
-below.
+below. The excerpts in the tour of an event must be lines of the files that they name.
 """
 
 import ast
@@ -19,7 +19,8 @@ REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 SERVICES = ("services/article/src", "services/read-view/src")
-PAGES = ("docs/broker.md", "docs/board.md", "docs/tours/event.md")
+ENGLISH_TOUR, KOREAN_TOUR = "docs/tours/event.md", "docs/tours/event.ko.md"
+PAGES = ("docs/broker.md", "docs/board.md", ENGLISH_TOUR, KOREAN_TOUR)
 WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in (*PAGES, "ARCHITECTURE.md")}
 REFERENCES = sorted({*chain(*WALKS.values()), *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
 
@@ -42,6 +43,32 @@ def names(tree: ast.AST, prefix: str = "") -> set[str]:
 @cache
 def names_in(file: Path) -> set[str]:
     return names(ast.parse(file.read_text()))
+
+
+def excerpts(page: str) -> list[tuple[str, str]]:
+    """Return (path, line without its comment) for the page's Python code, in which a line `# PATH` begins each excerpt."""
+    found = []
+    for block in re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text("utf-8"), re.M | re.S):
+        for excerpt in block.split("\n\n"):
+            heading, *lines = excerpt.splitlines()
+            found += [(heading.removeprefix("# "), line.partition("  # ")[0].strip()) for line in lines]
+    return found
+
+
+def test_excerpts_of_the_tour_are_lines_of_their_files() -> None:
+    lines = excerpts(ENGLISH_TOUR)
+    assert len(lines) >= 20
+    for path, line in lines:
+        file = find(path)
+        assert file is not None, f"{path} does not exist"
+        # An ellipsis stands for anything, also for line breaks.
+        pattern = ".*?".join(map(re.escape, line.split("...")))
+        assert re.search(rf"^ *{pattern}", file.read_text("utf-8"), re.M | re.S), f"{path} has no line {line}"
+
+
+def test_korean_tour_has_the_references_and_excerpts_of_the_english_one() -> None:
+    assert WALKS[KOREAN_TOUR] == WALKS[ENGLISH_TOUR]
+    assert excerpts(KOREAN_TOUR) == excerpts(ENGLISH_TOUR)
 
 
 @pytest.mark.parametrize("page", PAGES)
