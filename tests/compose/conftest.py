@@ -91,6 +91,7 @@ class Project:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     run_last_in_file(items, "test_board_switched_to_secure_mode_stays_secured")
+    run_last_in_file(items, "test_getting_started_works_with_compose")
 
 
 @pytest.fixture(scope="session")
