@@ -48,6 +48,17 @@ def test_staff_can_create_a_board_that_accepts_articles() -> None:
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 201
 
 
+def test_id_of_a_board_is_taken_outside_its_transaction(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A thread that renews the lease of the ids holds their lock while it waits for the database, so the two would deadlock."""
+    from article import services
+    from django.db import connection
+
+    depths, next_id = [], services.next_id
+    monkeypatch.setattr(services, "next_id", lambda: depths.append(len(connection.atomic_blocks)) or next_id())
+    assert post(GIVEN).status_code == 201
+    assert depths == [len(connection.atomic_blocks)]
+
+
 def test_only_staff_can_post_on_the_notice_board() -> None:
     body = {"board_id": NOTICES, "title": "t", "content": "c"}
     refused = client_of(8).post("/v1/articles", body, content_type="application/json")

@@ -51,11 +51,12 @@ def board_create(
     """Create a board. Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken."""
     if not by.is_staff:
         raise PermissionDenied("only staff may create boards")
+    board_id = next_id()  # Before the transaction, or it could deadlock with a request that is renewing the generator's lease.
     try:
         with transaction.atomic():
             audiences.prepare_for(reading)  # `reading` is who may read. Raises if other services could miss a private board.
             board = Board.objects.create(
-                id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
+                id=board_id, slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
             )
             audiences.revise()  # Make the other services drop their cached copies of who may read what.
             return board
