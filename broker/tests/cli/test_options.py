@@ -107,6 +107,14 @@ def test_unknown_and_refused_options_are_named() -> None:
     assert "--old" not in parser.format_help()
 
 
+def test_quotes_in_the_file_give_a_warning_without_the_values(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    file = tmp_path / "client.properties"
+    file.write_text('acks="all"\nssl.key.password="s3cret"\n')
+    client_settings(str(file), [], {"acks"})
+    advice = "quotes are part of a value in a properties file; remove those of acks"
+    assert capsys.readouterr().err == f"tinykraft: warning: {file}: {advice}\n"
+
+
 def test_settings_from_options_override_those_of_the_file(tmp_path: Path) -> None:
     file = tmp_path / "client.properties"
     file.write_text("# ours\nclient.id=mine\nacks=1\nrequest.timeout.ms=5\n")

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from types import FrameType
 from typing import Any, NoReturn
 
-from tinykraft_wire.client.properties import parse_properties
+from tinykraft_wire.client.properties import advice_on_quotes, parse_properties
 from tinykraft_wire.client.security import ClientSecurity, SecurityError, is_security_setting
 from tinykraft_wire.protocol.errors import KafkaError
 
@@ -163,6 +163,8 @@ def client_settings(
         return sorted(name for name in settings if name not in supported and not is_security_setting(name))
 
     of_file, of_options = read_properties(file), key_values(pairs, option)
+    if advice := advice_on_quotes(of_file):
+        print(f"tinykraft: warning: {file}: {advice}", file=sys.stderr)
     if unknown := unknown_among(of_options):
         names = ", ".join([*supported, "sasl.*", "ssl.*"])
         raise UsageError(f"the setting {', '.join(unknown)} is not supported; supported are {names}")

@@ -48,6 +48,11 @@ def test_java_properties_are_translated_and_split_between_producer_and_consumer(
     ("line", "words"),
     [
         ("acks=1", "acks=1 is not allowed: .* set it to all"),
+        ('acks="all"', 'acks="all" is not allowed, but acks=all is; quotes are part of a value .* remove those of acks$'),
+        ('acks="1"', "could be lost.* set it to all; quotes .* of acks$"),
+        ("linger.ms='5'", "librdkafka refuses it: .*; quotes .* of linger.ms$"),
+        ('security.protocol=\u201cSSL\u201d\nssl.key.password="s3cret"', "is not one of .*; quotes .* of security.protocol$"),
+        ('s3cret="x"', "not of the form name=value; a line that is continued must end with .$"),
         ("enable.auto.commit=True", "could be skipped"),
         ("group.protocol=newest", "group.protocol"),
         ("group.protocol=consumer\nsession.timeout.ms=45000", "session.timeout.ms.* is not supported"),

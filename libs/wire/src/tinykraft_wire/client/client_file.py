@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from tinykraft_wire.client.properties import QUOTES, advice_on_quotes
 from tinykraft_wire.client.security import ClientSecurity, SecurityError, for_librdkafka, is_security_setting, read_properties
 
 _LOST = "acknowledged records could be lost, repeated or reordered"
@@ -99,7 +100,7 @@ class ClientFile:
                 for_librdkafka(properties) if any(map(is_security_setting, properties)) else {}
             )
         except ValueError as error:
-            raise ClientFileError(f"{file}: {error}") from None
+            raise _refusal(str(file), str(error), properties) from None
         servers = re.sub(r"\w+://|\s", "", settings.pop("bootstrap.servers", ""))  # without prefixes such as SSL://
         return cls(str(file), properties, settings, servers)
 
@@ -116,7 +117,7 @@ class ClientFile:
         try:
             return ClientSecurity.of(self.properties)
         except SecurityError as error:
-            raise ClientFileError(f"{self.path}: {error}") from None
+            raise _refusal(self.path, str(error), self.properties) from None
 
     def for_producer(self) -> dict[str, str]:
         """Return the settings for a producer or an admin client, without those that only consumers have."""
@@ -143,7 +144,13 @@ class ClientFile:
             consumer({"group.id": "unused", **self.for_consumer(), **quiet}).close()
         except Exception as error:  # noqa: BLE001 - this library cannot import confluent-kafka's KafkaException
             reason = error.args[0].str() if hasattr(error.args[0], "str") else str(error)
-            raise ClientFileError(f"{self.path}: librdkafka refuses it: {reason}") from None
+            raise _refusal(self.path, f"librdkafka refuses it: {reason}", self.properties) from None
+
+
+def _refusal(path: str, reason: str, properties: Mapping[str, str]) -> ClientFileError:
+    """Quotes alone are no reason to refuse a file, since Java accepts them too. They are named as a likely cause."""
+    advice = advice_on_quotes(properties)
+    return ClientFileError(f"{path}: {reason}; {advice}" if advice else f"{path}: {reason}")
 
 
 def _resolve_path(name: str, value: str, directory: Path) -> str:
@@ -165,6 +172,8 @@ def _non_security_settings(properties: Mapping[str, str]) -> dict[str, str]:
         if name in RESERVED:
             allowed, harm = RESERVED[name]
             if value.lower() not in allowed:
+                if value.lower().strip(QUOTES) in allowed:
+                    raise ValueError(f"{name}={value} is not allowed, but {name}={value.strip(QUOTES)} is")
                 remedy = f"remove it, or set it to {allowed[0]}" if allowed else "remove it"
                 raise ValueError(f"{name}={value} is not allowed: {harm}; {remedy}")
         elif name == "allow.auto.create.topics" and value.lower() != "false":

@@ -26,6 +26,10 @@ _LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)"
 # can have such bytes by chance, so the name must follow the file's start (and a UTF-8 byte order mark), or a newline.
 _NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
+QUOTES = "\"'\u201c\u201d\u2018\u2019"
+# Settings whose values may well be in quotes: a secret can be any text, and the JAAS parser accepts them.
+_MAY_BE_QUOTED = ("password", "secret", "jaas.config")
+_SETTING_NAME = re.compile(r"acks|retries|debug|[a-z]+([._][a-z0-9]+)+")  # Any other line may be a stray password.
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
 
@@ -71,6 +75,13 @@ def parse_properties(text: str) -> dict[str, str]:
             value = raw_value[: len(value) + 1]
         properties[_unescaped(raw_name)] = _unescaped(value)
     return properties
+
+
+def advice_on_quotes(properties: Mapping[str, str]) -> str:
+    """Return a sentence that names the settings whose values are in quotes, or "" if there are none. It shows no value."""
+    quoted = [name for name, value in properties.items() if len(value) > 1 and value[0] in QUOTES and value[-1] in QUOTES]
+    names = [name for name in quoted if _SETTING_NAME.fullmatch(name) and not name.endswith(_MAY_BE_QUOTED)]
+    return f"quotes are part of a value in a properties file; remove those of {', '.join(names)}" if names else ""
 
 
 def _logical_lines(text: str) -> Iterator[str]:
