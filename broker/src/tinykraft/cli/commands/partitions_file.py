@@ -10,6 +10,9 @@ from tinykraft_wire.client.properties import BLANKS
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 
+WHOLE_NUMBER = "a whole number without quotes"
+SHOWN_CHARACTERS_MAX = 60
+
 
 def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
     """Return the partition objects of a file. Each has a "topic" and the integer fields named in `numbers`.
@@ -31,9 +34,7 @@ def read_json(path: str) -> dict[str, Any]:
 
 def partitions_in(found: dict[str, Any], path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
     """Like `read_partitions`, for the object that `read_json` has returned."""
-    parts = found.get("partitions")
-    if not isinstance(parts, list) or not all(_is_partition(part, numbers) for part in parts):
-        raise UsageError(f"{path} is not of the form {form}")
+    parts = entries_in(found, "partitions", path, form, numbers)
     named = Counter((part["topic"], part["partition"]) for part in parts)
     twice = [f"{topic}-{index}" for (topic, index), times in named.items() if times > 1]
     if twice:
@@ -41,8 +42,29 @@ def partitions_in(found: dict[str, Any], path: str, form: str, numbers: Sequence
     return parts
 
 
-def _is_partition(part: Any, numbers: Sequence[str]) -> bool:
-    return isinstance(part, dict) and isinstance(part.get("topic"), str) and all(is_number(part.get(name)) for name in numbers)
+def entries_in(found: dict[str, Any], name: str, path: str, form: str, numbers: Sequence[str] = ()) -> list[dict[str, Any]]:
+    """Return the list `name`, whose objects have a "topic" and `numbers`. Raises UsageError, which names the invalid field."""
+
+    def require(is_valid: bool, place: str, value: object, wanted: str) -> None:
+        if not is_valid:
+            raise UsageError(f"{path} is not of the form {form}: {describe_invalid(place, value, wanted)}")
+
+    entries: Any = found.get(name)
+    require(isinstance(entries, list), name, entries, "a list")
+    for index, entry in enumerate(entries):
+        place = f"{name}[{index}]"
+        require(isinstance(entry, dict), place, entry, "an object")
+        require(isinstance(entry.get("topic"), str), f"{place}.topic", entry.get("topic"), "a name in double quotes")
+        for field in numbers:
+            require(is_number(entry.get(field)), f"{place}.{field}", entry.get(field), WHOLE_NUMBER)
+    return list(entries)
+
+
+def describe_invalid(place: str, value: object, wanted: str) -> str:
+    """Say what is at a place such as `partitions[2].topic`, and what belongs there. None stands for a missing value."""
+    # Containers are only named, because they may be nested too deeply to be printed.
+    shown = {type(None): "missing", list: "a list", dict: "an object"}.get(type(value)) or json.dumps(value, ensure_ascii=False)
+    return f"{place} is {shown[:SHOWN_CHARACTERS_MAX]}, but must be {wanted}"
 
 
 def is_number(value: object) -> bool:

@@ -1,12 +1,12 @@
 """Reads and writes the JSON files of kafka-reassign-partitions.sh: the topics to move, and the replicas of partitions."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from tinykraft.cli.balancing.planner import Assignment
 from tinykraft.cli.client.reassignments import joined, name_of
-from tinykraft.cli.commands.partitions_file import is_number, partitions_in, read_json
+from tinykraft.cli.commands.partitions_file import WHOLE_NUMBER, describe_invalid, entries_in, is_number, partitions_in, read_json
 from tinykraft.cli.failures import UsageError
 
 TOPICS_FORMAT = '{"version": 1, "topics": [{"topic": "foo"}]}'
@@ -17,10 +17,7 @@ Replica = tuple[int, str, int]  # The broker, the topic and the index of the par
 
 def read_topics(path: str) -> list[str]:
     """Return the topics of a --topics-to-move-json-file. Raises UsageError if it is malformed or names a topic twice."""
-    topics = _read(path).get("topics")
-    if not isinstance(topics, list) or not all(isinstance(part, dict) and isinstance(part.get("topic"), str) for part in topics):
-        raise UsageError(f"{path} is not of the form {TOPICS_FORMAT}")
-    names = [topic["topic"] for topic in topics]
+    names = [entry["topic"] for entry in entries_in(_read(path), "topics", path, TOPICS_FORMAT)]
     if len(set(names)) < len(names):
         raise UsageError(f"{path} contains duplicate topics: {joined(sorted({name for name in names if names.count(name) > 1}))}")
     return names
@@ -30,16 +27,28 @@ def read_assignment(path: str) -> tuple[Assignment, dict[Replica, str]]:
     """Return each partition's replicas, and the log directories that are named. Raises UsageError if the file is malformed."""
     assignment: Assignment = {}
     directories: dict[Replica, str] = {}
-    for part in partitions_in(_read(path), path, FORMAT):
-        key, replicas = (part["topic"], part["partition"]), part.get("replicas")
-        if not isinstance(replicas, list) or not all(map(is_number, replicas)):
-            raise UsageError(f"{path}: the replicas of {name_of(key)} are not a list of broker ids, as in {FORMAT}")
+    for index, part in enumerate(partitions_in(_read(path), path, FORMAT)):
+        key, place = (part["topic"], part["partition"]), f"partitions[{index}]"
+        if problem := _list_problem(f"{place}.replicas", part.get("replicas"), is_number, WHOLE_NUMBER):
+            raise UsageError(f"{path}: the replicas of {name_of(key)} are not a list of broker ids: {problem}")
+        replicas = part["replicas"]
         named = part.get("log_dirs", [ANY_DIRECTORY] * len(replicas))
-        if not isinstance(named, list) or len(named) != len(replicas) or not all(isinstance(name, str) for name in named):
-            raise UsageError(f'{path}: the log_dirs of {name_of(key)} need a path or "{ANY_DIRECTORY}" for each replica')
+        problem = _list_problem(f"{place}.log_dirs", named, lambda name: isinstance(name, str), "a text in double quotes")
+        if problem or len(named) != len(replicas):
+            problem = problem or f"{place}.log_dirs has {len(named)} for {len(replicas)}"
+            raise UsageError(
+                f'{path}: the log_dirs of {name_of(key)} need a path or "{ANY_DIRECTORY}" for each replica: {problem}'
+            )
         assignment[key] = tuple(replicas)
         directories |= {(broker, *key): name for broker, name in zip(replicas, named, strict=True) if name != ANY_DIRECTORY}
     return dict(sorted(assignment.items())), directories
+
+
+def _list_problem(place: str, items: object, is_valid: Callable[[object], bool], wanted: str) -> str:
+    """Describe the first invalid item of a list, or return "" if there is none."""
+    if not isinstance(items, list):
+        return describe_invalid(place, items, "a list")
+    return next((describe_invalid(f"{place}[{at}]", item, wanted) for at, item in enumerate(items) if not is_valid(item)), "")
 
 
 def format_assignment(assignment: Assignment, directories: Mapping[Replica, str]) -> str:
