@@ -3,9 +3,12 @@
 `with_retries(call, retriable_codes, timeout_s)` repeats a call while it raises a `KafkaError` with one of these codes.
 """
 
+from types import SimpleNamespace
+from typing import Any
+
 import pytest
 from tinykraft.cli.client import retrying
-from tinykraft.cli.client.retrying import with_retries
+from tinykraft.cli.client.retrying import through_failover, with_retries
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 RETRIABLE = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
@@ -48,3 +51,10 @@ def test_last_error_is_raised_after_the_deadline() -> None:
     with pytest.raises(KafkaError, match="COORDINATOR_NOT_AVAILABLE"):
         with_retries(responses, RETRIABLE, 0.01)
     assert 1 <= responses.asked < 1000
+
+
+def test_long_wait_for_a_failover_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
+    responses = FlakyCall(*[ErrorCode.NOT_CONTROLLER] * 11)
+    clock: Any = SimpleNamespace(monotonic=lambda: responses.asked, sleep=lambda seconds: None)  # A request takes one second.
+    assert through_failover(responses, clock) == "done"
+    assert capsys.readouterr() == ("", "".join(f"Waiting for a broker or the controller to answer ({n} s).\n" for n in (5, 10)))

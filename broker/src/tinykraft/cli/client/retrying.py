@@ -1,5 +1,6 @@
 """Retries the command line's Kafka requests after transient errors, until a deadline. `ask` is the function that sends one."""
 
+import sys
 import time
 from collections.abc import Callable, Collection
 from typing import Protocol, TypeVar
@@ -11,6 +12,7 @@ from tinykraft.cli.failures import Unavailable
 RETRY_S = 30.0
 FAILOVER_S = 90.0
 PAUSE_S = 0.1
+NOTICE_S = 5.0  # How often a wait for a failover is reported.
 T = TypeVar("T")
 
 
@@ -36,11 +38,20 @@ def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds
 
 def through_failover(ask: Callable[[], T], clock: Clock = time) -> T:
     """Call `ask`, retrying for up to `FAILOVER_S` while a broker or the controller is unavailable. `ask` must be idempotent."""
-    deadline = clock.monotonic() + FAILOVER_S
+    began = noticed_at = clock.monotonic()
+    deadline = began + FAILOVER_S
+
+    def ask_with_notice() -> T:
+        nonlocal noticed_at
+        if clock.monotonic() - noticed_at >= NOTICE_S:
+            noticed_at = clock.monotonic()
+            print(f"Waiting for a broker or the controller to answer ({noticed_at - began:.0f} s).", file=sys.stderr)
+        return ask()
+
     retriable = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.LEADER_NOT_AVAILABLE)
     while True:
         try:
-            return with_retries(ask, retriable, deadline - clock.monotonic(), clock)
+            return with_retries(ask_with_notice, retriable, deadline - clock.monotonic(), clock)
         except Unavailable:  # No response at all, as opposed to a response with an error code.
             if clock.monotonic() > deadline:
                 raise
