@@ -38,6 +38,21 @@ def test_home_leads_to_the_lessons(guest: Any) -> None:
     assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)  # "in nineteen sentences"
 
 
+def test_posts_of_drills_are_only_on_their_own_board(guest: Any, services: BoardServices) -> None:
+    services.boards.append(services.boards[0] | {"id": "7", "slug": "drills"})
+    board.boards.reload()
+    for number in range(30):
+        services.article(title=f"post {number}")
+        services.article(title="drill", board_id="7", like_count=1, like_version=1)
+    for _ in range(30):  # They fill more than the first response of read-view.
+        services.article(title="drill", board_id="7")
+    first = guest.get("/").html
+    older = guest.get(re.findall(r'href="([^"]*)" rel="next"', first)[0]).html
+    assert titles(first) + titles(older) == [f"post {number}" for number in reversed(range(30))]
+    assert ">drill<" not in first and 'data-without-board="7"' in first
+    assert set(titles(guest.get("/b/drills").html)) == {"drill"}
+
+
 def test_drill_and_load_boards_are_not_in_the_menu(join: Callable[..., Any], services: BoardServices) -> None:
     """Only programs write to these two boards: failure experiments (훈련, "drills") and the load generator (부하 시험)."""
     for board_id, slug, name in (("7", "drills", "훈련"), ("8", "load", "부하 시험")):

@@ -47,7 +47,8 @@ NEWEST = "new"  # The default sort order.
 BOARDS_SECONDS = 60.0  # How long the list of boards is cached.
 BOARDS_RETRY_SECONDS = 2.0
 # The slugs of the boards that drills (failure experiments) and load tests write to. Menus do not list them.
-MACHINES = ("drills", "load")
+DRILLS = "drills"
+MACHINES = (DRILLS, "load")
 
 
 def popular(day: date | None = None) -> list[PopularArticle]:

@@ -39,6 +39,7 @@ HOME_POPULAR = 5
 HOME_NEWEST = 25
 # The page size requested for a user who has blocked somebody, so that enough posts are left after filtering.
 HOME_NEWEST_MAX = 100
+HOME_REQUESTS_MAX = 10  # Bounds the search for other posts below those of a drill.
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
@@ -59,15 +60,16 @@ def home(request: HttpRequest) -> HttpResponse:
     blocked = ids_blocked_by(user_of(request))
     size = HOME_NEWEST_MAX if blocked or below != ID_MAX else HOME_NEWEST
     popular_future = part(board.popular) if is_first else None
-    newest_future = part(lambda: board.articles(board_id=None, page_size=size, cursor=cursor))
+    drills_id = next((found["id"] for found in board.boards.all() if found["slug"] == board.DRILLS), None)
+    newest_future = part(lambda: _newest_outside(drills_id, size, cursor))
     popular = part_or_none(popular_future) if popular_future is not None else []
     newest = part_or_none(newest_future)
-    popular = _without(blocked, popular)[:HOME_POPULAR] if popular is not None else None
+    popular = _outside(drills_id, _without(blocked, popular))[:HOME_POPULAR] if popular is not None else None
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
         items, older = _page_of_home(newest, cursor, below, blocked)
         # Filter again: the session of a member of staff also holds posts that they moderated, possibly by blocked users.
-        items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
+        items = _outside(drills_id, _without(blocked, _with_own(own, items, None))) if is_first else own.complete_items(items)
     _add_names_and_boards([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
     leave_out(blocked, items or [], user_of(request))  # Recounts the new comments without those of blocked users.
@@ -75,6 +77,7 @@ def home(request: HttpRequest) -> HttpResponse:
         "is_first": is_first,
         "older": older,
         "popular": popular,
+        "drills_id": drills_id,
         "blocked": blocked,
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
         "items": items,
@@ -82,6 +85,23 @@ def home(request: HttpRequest) -> HttpResponse:
         "behind_seconds": _lag_seconds(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
+
+
+def _newest_outside(drills_id: str | None, size: int, cursor: str | None) -> ArticlePage:
+    """Fetch the newest posts of all boards but that of the drills, which write hundreds. Further requests fill their places."""
+    page = board.articles(board_id=None, page_size=size, cursor=cursor)
+    items = _outside(drills_id, page["items"])
+    for _request in range(HOME_REQUESTS_MAX - 1 if items != page["items"] else 0):
+        if len(items) >= size or page["next_cursor"] is None:
+            break
+        page = board.articles(board_id=None, page_size=HOME_NEWEST_MAX, cursor=page["next_cursor"])
+        items += _outside(drills_id, page["items"])
+    page["items"] = items
+    return page
+
+
+def _outside(board_id: str | None, items: list[Listed]) -> list[Listed]:
+    return [item for item in items if item["board_id"] != board_id]
 
 
 def _page_of_home(

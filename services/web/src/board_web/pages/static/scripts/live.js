@@ -135,6 +135,7 @@ const blockedWriters = new Set(strip?.dataset.blocked?.split(" "));
 
 function announce(id, facts) {
   if (!strip || !facts.board_id || !["", facts.board_id].includes(strip.dataset.board)) return;
+  if (facts.board_id === strip.dataset.withoutBoard) return;
   if (newest.some((shownId) => shownId >= BigInt(id)) || blockedWriters.has(facts.writer_id)) return;
   if (facts.is_deleted) unseen.delete(id);
   else unseen.add(id);
