@@ -8,9 +8,11 @@ a page that lists it. MkDocs itself then reports each link whose target or ancho
 import os
 import re
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+from board_cli.terminal import working
 from markdown_it import MarkdownIt
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
@@ -32,6 +34,18 @@ LANGUAGES = {
     ".go": "go",
     ".xml": "xml",
 }
+_building = ExitStack()  # It is open during a build, in which MkDocs itself prints nothing.
+
+
+def on_pre_build(**_: object) -> None:
+    _building.enter_context(working("building the manual"))
+
+
+def on_post_build(**_: object) -> None:
+    _building.close()
+
+
+on_build_error = on_post_build
 
 
 def target_of(url: str | None, page: Path) -> Path | None:

@@ -4,7 +4,8 @@ import subprocess
 import sys
 
 import pytest
-from board_cli.terminal import Terminal, plain_table
+from board_cli.terminal import Terminal, plain_table, working
+from waiting import wait_until
 
 
 def test_long_lines_and_wide_tables_are_not_cut(capsys: pytest.CaptureFixture[str]) -> None:
@@ -19,10 +20,31 @@ def test_long_lines_and_wide_tables_are_not_cut(capsys: pytest.CaptureFixture[st
     assert out[2].split() == ["m" * 70, "n" * 70]
 
 
-def test_progress_bar_prints_nothing_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+def test_short_progress_prints_nothing_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     with Terminal().progress() as progress:
         assert list(progress.track([1, 2])) == [1, 2]
     assert capsys.readouterr() == ("", "")
+
+
+def test_long_work_prints_its_innermost_step_to_standard_error(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("board_cli.terminal.LINE_SECONDS", 0.01)
+
+    def expect(line: str) -> None:
+        def is_printed() -> bool:
+            out, err = capsys.readouterr()
+            assert out == ""
+            return line in err
+
+        wait_until(is_printed, line)
+
+    with working("purging"):
+        with Terminal().progress() as progress:
+            progress.add_task("checking", total=1, completed=1)
+            progress.add_task("copying", total=8, completed=2)
+            expect("copying: 25% (")
+        expect("purging (")
 
 
 @pytest.mark.full

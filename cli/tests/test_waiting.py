@@ -3,18 +3,13 @@
 The arguments of `attempts`, and of `wait_until` after its condition, are the timeout and the pause between attempts, in seconds.
 """
 
-from types import SimpleNamespace
-
 import pytest
-from board_cli import waiting
-from board_cli.waiting import attempts, wait_until
+from board_cli.waiting import Reminder, StallTimeout, attempts, wait_until
 
 
 @pytest.fixture(autouse=True)
-def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    slept: list[float] = []
-    monkeypatch.setattr(waiting, "time", SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append))
-    return slept
+def pauses(clock: list[float]) -> list[float]:
+    return clock
 
 
 def test_last_attempt_is_the_first_after_the_deadline(pauses: list[float]) -> None:
@@ -35,3 +30,28 @@ def test_exception_from_check_cancels_the_wait(pauses: list[float]) -> None:
     with pytest.raises(ZeroDivisionError):
         wait_until(lambda: False, 60, 1, check=lambda: 1 / 0)
     assert pauses == []
+
+
+def seconds_until_stall(timeout: StallTimeout, amounts: list[int]) -> int:
+    """Report one amount of remaining work per second, and then repeat the last."""
+    seconds = -1
+    for seconds, _ in enumerate(timeout.attempts(1)):
+        timeout.note(amounts[min(seconds, len(amounts) - 1)])
+    return seconds
+
+
+def test_stall_timeout_counts_from_the_last_progress() -> None:
+    assert seconds_until_stall(StallTimeout(3), [9, 9, 9, 8, 8, 8, 7]) == 6 + 4
+
+
+def test_amount_that_rises_and_falls_again_is_no_progress() -> None:
+    assert seconds_until_stall(StallTimeout(3), [5, 9, 7, 5] * 10) == 4
+
+
+def test_endless_progress_is_bounded() -> None:
+    assert seconds_until_stall(StallTimeout(3, 20), list(range(100, 0, -1))) == 21
+
+
+def test_reminder_is_due_every_five_seconds() -> None:
+    reminder = Reminder()
+    assert [reminder.line("waiting") for _ in attempts(11, 1) if reminder.is_due()] == ["waiting (5 s)", "waiting (10 s)"]

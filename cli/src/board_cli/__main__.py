@@ -229,7 +229,7 @@ def _add_sample_and_verify_commands(add: Callable[[str, str], argparse.ArgumentP
         "--timeout",
         type=positive,
         default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
-        help="seconds to wait for the groups to reach lag 0, and for delayed services (default 60)",
+        help="seconds to wait for a delayed service, or for a lag that does not fall (default 60)",
     )
 
 

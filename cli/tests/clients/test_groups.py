@@ -97,3 +97,16 @@ def test_empty_partition_without_a_commit_does_not_count_as_lag() -> None:
         f"group popular is behind on {TOPIC}-0: committed None, log end 1"
     ]
     assert what_is_behind([], ["popular"]) == ["group popular has no partition"]
+
+
+def test_groups_are_waited_for_and_named_while_their_lag_falls(monkeypatch: pytest.MonkeyPatch, clock: list[float]) -> None:
+    def positions(bootstrap_servers: str) -> list[Position]:
+        """The group joins after one second, reads one record per second, and stops at offset 20."""
+        return [Position("popular", TOPIC, 0, min(len(clock), 20), 30), Position("mine", TOPIC, 0, 0, 99)] if clock else []
+
+    monkeypatch.setattr(groups, "POLL_SECONDS", 1.0)
+    monkeypatch.setattr(groups, "group_positions", positions)
+    shown: list[str] = []
+    behind = wait_for_groups("any", ["popular"], 3, shown.append)
+    assert behind == [f"group popular is behind on {TOPIC}-0: committed 20, log end 30"]
+    assert shown[:2] == ["waiting for the groups: popular", "waiting for the groups: popular (lag 29)"]

@@ -7,6 +7,7 @@ article service.
 
 import argparse
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -64,7 +65,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[FakeServic
     def seeded(board: FakeServices, behind: list[str]) -> int:
         monkeypatch.setattr(seed.Board, "of", lambda layout: board)
         monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
-        monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds: behind)
+        monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds, show: behind)
         return seed.run(argparse.Namespace(data=tmp_path, small=True))
 
     return seeded
@@ -99,8 +100,20 @@ def test_seed_retries_when_read_view_responds_with_503(run: Callable[[FakeServic
 
 
 def test_seed_fails_if_a_consumer_group_stays_behind(run: Callable[[FakeServices, list[str]], int]) -> None:
-    with pytest.raises(CliError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
+    with pytest.raises(CliError, match=r"30 posts, .* are written, but .* 120 s: group popular is behind. Do not seed again"):
         run(FakeServices(), ["group popular is behind"])
+
+
+def test_seed_waits_for_a_slow_outbox_and_names_a_stuck_one(
+    run: Callable[[FakeServices, list[str]], int], monkeypatch: pytest.MonkeyPatch, clock: list[float]
+) -> None:
+    monkeypatch.setattr(seed, "POLL_SECONDS", 60.0)
+    board = FakeServices()
+    board.unsent = 20
+    assert run(board, []) == 0 and sum(clock) > seed.SHOWN_TIMEOUT_SECONDS
+    monkeypatch.setattr(seed, "_unsent", lambda board: {"comment": 3})
+    with pytest.raises(CliError, match=r"the outbox of comment has sent nothing for 120 s. Do not seed again"):
+        run(FakeServices(), [])
 
 
 def test_seed_reports_an_unreachable_service(run: Callable[[FakeServices, list[str]], int]) -> None:
@@ -118,15 +131,19 @@ def test_imports_run_together_except_in_low_memory_mode(
 ) -> None:
     steps: list[str] = []
 
-    class FakeProcess:
+    class FakeProcess(nullcontext[None]):
         returncode = 0
 
         def __init__(self, *arguments: Any, **options: Any) -> None:
+            super().__init__()
             steps.append("start")
 
-        def communicate(self, timeout: float) -> tuple[str, None]:
+        def poll(self) -> int:
             steps.append("end")
-            return "", None
+            return 0
+
+        def kill(self) -> None:
+            pass
 
     monkeypatch.setattr(seed.subprocess, "Popen", FakeProcess)
     seed.import_records(Layout(tmp_path, low_memory=low_memory), {"articles": [], "comments": [], "views": []})

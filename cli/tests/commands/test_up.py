@@ -49,8 +49,22 @@ def test_supervisor_that_exits_before_it_is_ready_counts_as_a_failure(tmp_path: 
 
 def test_detach_times_out_on_a_silent_supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(up, "DETACH_TIMEOUT_SECONDS", 0.3)
-    with pytest.raises(CliError, match=r"was not ready within 0 s; see .*supervisor.log"):
+    with pytest.raises(CliError, match=r"has made no progress for 0 s; see .*supervisor.log"):
         follow(tmp_path, "import time\ntime.sleep(1000)")
+
+
+def test_detach_waits_while_the_supervisor_prints(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clock: list[float]) -> None:
+    monkeypatch.setattr(up, "POLL_SECONDS", up.DETACH_TIMEOUT_SECONDS / 2)
+    log_path = tmp_path / "supervisor.log"
+    log_path.touch()
+
+    class Migrating:
+        def poll(self) -> None:
+            with log_path.open("a") as log:
+                log.write("board: migrating web\n" if len(clock) < 10 else "ready\n")
+
+    process: Any = Migrating()
+    assert up._follow(process, log_path, Terminal()) == 0
 
 
 @pytest.mark.parametrize("detach", [False, True])

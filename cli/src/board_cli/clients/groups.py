@@ -1,14 +1,14 @@
 """Reads the offsets and the lag of the board's consumer groups, and waits until they have caught up."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster, Position
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
-from board_cli.waiting import attempts
+from board_cli.waiting import StallTimeout, attempts
 
 TIMEOUT_SECONDS = 10.0
 REQUEST_TIMEOUT_SECONDS = 3.0  # For each broker. It is generous, because a machine that has just started all services is slow.
@@ -39,19 +39,28 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
     raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 
 
-def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_seconds: float) -> list[str]:
-    """Wait until these groups have no lag. Return descriptions of the lag that remains at the timeout.
+def wait_for_groups(
+    bootstrap_servers: str, group_ids: Sequence[str], timeout_seconds: float, show: Callable[[str], object] = lambda text: None
+) -> list[str]:
+    """Wait until these groups have no lag. Return descriptions of the lag that remains once it has not fallen for the timeout.
 
-    Raises BrokerSilent if a broker is still unavailable then.
+    `show` gets a line that names the lagging groups. Raises BrokerSilent if a broker is still unavailable at the timeout.
     """
     clean_snapshots, lag_descriptions = 0, list[str]()
     failure: BrokerSilent | None = None
-    for _ in attempts(timeout_seconds, POLL_SECONDS):
+    timeout = StallTimeout(timeout_seconds)
+    for _ in timeout.attempts(POLL_SECONDS):
         try:
-            lag_descriptions, failure = what_is_behind(group_positions(bootstrap_servers), group_ids), None
+            positions, failure = group_positions(bootstrap_servers), None
         except BrokerSilent as error:
             failure = error
             continue
+        lag_descriptions, lags = what_is_behind(positions, group_ids), _lags(positions, group_ids)
+        missing = [group_id for group_id in group_ids if group_id not in lags]
+        timeout.note(len(missing), sum(lags.values()))  # A group that joins brings its lag along, and yet that is progress.
+        if lag_descriptions:
+            behind = [f"{group_id} (lag {lag})" for group_id, lag in lags.items() if lag]
+            show(f"waiting for the groups: {', '.join(missing + behind)}")
         clean_snapshots = 0 if lag_descriptions else clean_snapshots + 1
         if clean_snapshots == SNAPSHOTS_WITHOUT_LAG:
             break
@@ -60,11 +69,24 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
     return lag_descriptions
 
 
+def _lags(positions: Sequence[Position], group_ids: Sequence[str]) -> dict[str, int]:
+    """Return the total lag of each of these groups that has a partition."""
+    lags: dict[str, int] = {}
+    for row in positions:
+        if row.group in group_ids:
+            lags[row.group] = lags.get(row.group, 0) + _unread(row)
+    return lags
+
+
+def _unread(row: Position) -> int:
+    # `lag` is None without a committed offset. The group is then behind only if the partition has records.
+    return (row.log_end or 0) if row.lag is None else row.lag
+
+
 def what_is_behind(positions: Sequence[Position], group_ids: Sequence[str]) -> list[str]:
     """Describe the groups that have no partition, and the partitions with unread records."""
     missing = [group_id for group_id in group_ids if not any(position.group == group_id for position in positions)]
-    # `lag` is None without a committed offset. The group is then behind only if the partition has records.
-    behind = [row for row in positions if row.group in group_ids and (row.log_end if row.lag is None else row.lag)]
+    behind = [row for row in positions if row.group in group_ids and _unread(row)]
     return [f"group {group_id} has no partition" for group_id in missing] + [
         f"group {row.group} is behind on {row.topic}-{row.partition}: committed {row.committed}, log end {row.log_end}"
         for row in behind

@@ -22,7 +22,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive, databases, output, places
 
@@ -37,7 +37,7 @@ def run(arguments: argparse.Namespace) -> int:
     terminal, began = Terminal(stderr=path is None), time.monotonic()
     try:
         _check_board(layout)
-        with ExitStack() as stack:
+        with working("writing the backup"), ExitStack() as stack:
             write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
             readers = stack.enter_context(databases.readers(layout, _owners(layout)))
             progress = stack.enter_context(terminal.progress())

@@ -8,7 +8,7 @@ from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.supervisor.supervisor import take_lock
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.waiting import wait_until
 
 DOWN_TIMEOUT_SECONDS = 60.0
@@ -32,7 +32,9 @@ def run(arguments: argparse.Namespace) -> int:
         pass  # it has just ended
     except PermissionError as error:
         raise CliError(f"the board on {layout.data} (process {pid}) belongs to another user") from error
-    if not wait_until(lambda: lock.holder(layout.lock_file) != pid, DOWN_TIMEOUT_SECONDS, POLL_SECONDS):
+    with working("stopping the board"):
+        has_ended = wait_until(lambda: lock.holder(layout.lock_file) != pid, DOWN_TIMEOUT_SECONDS, POLL_SECONDS)
+    if not has_ended:
         raise CliError(
             f"the supervisor (process {pid}) is still there after {DOWN_TIMEOUT_SECONDS:.0f} s; "
             f"see {layout.log_directory}, or end it with kill -9 {pid}"

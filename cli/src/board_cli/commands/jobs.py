@@ -8,7 +8,7 @@ from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 
 TIMEOUT_SECONDS = 60.0
 
@@ -22,9 +22,10 @@ def run(arguments: argparse.Namespace) -> int:
         command = layout.manage("jobs", "--now")
         directory, env = layout.service_directory(service), layout.service_env(service)
         try:
-            done = subprocess.run(
-                command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
-            )
+            with working(f"sending the jobs of {service.name}"):
+                done = subprocess.run(
+                    command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+                )
         except subprocess.TimeoutExpired as error:
             raise CliError(f"{service.name}: no broker took the jobs within {TIMEOUT_SECONDS:.0f} s") from error
         if done.returncode != 0:

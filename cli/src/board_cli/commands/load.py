@@ -23,7 +23,7 @@ from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import Entry, Ledger
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.waiting import attempts
 
 THREADS = 8
@@ -94,8 +94,9 @@ def run(arguments: argparse.Namespace) -> int:
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, end_now)
     seed = arguments.seed if arguments.seed is not None else time.time_ns() % 1_000_000
-    tokens = log_in(layout, *WRITERS, *LIKERS, sample=True, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
-    place = Place(layout, ensure_board(layout, *BOARD), tokens)
+    with working("logging in the writers and readers"):
+        tokens = log_in(layout, *WRITERS, *LIKERS, sample=True, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
+        place = Place(layout, ensure_board(layout, *BOARD), tokens)
     try:
         ledger = Ledger(layout.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")
     except OSError as error:
@@ -111,8 +112,9 @@ def run(arguments: argparse.Namespace) -> int:
     _watch(terminal, arguments.seconds, metrics, stop)
     seconds = time.monotonic() - began
     stop.set()
-    for thread in threads:
-        thread.join()
+    with working("waiting until read-view shows the last writes"):
+        for thread in threads:
+            thread.join()
     _print(terminal, metrics, ledger, seconds, arguments.rate)
     try:
         ledger.close()

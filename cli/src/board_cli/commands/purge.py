@@ -22,7 +22,7 @@ from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.services import TOPICS
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.upkeep.purging import cluster, reading
 from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
 
@@ -78,7 +78,8 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.
         problem = history.problem or "it was interrupted"
         record.note(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
-        _attempt(layout, record, terminal, is_job=is_job)
+        with working("purging"):
+            _attempt(layout, record, terminal, is_job=is_job)
     except (CliError, KafkaException, OSError) as error:
         problem = _explain(error)
         # The retry pause counts from `tried_at`. Reset it, or a long attempt would be retried at once.

@@ -23,7 +23,7 @@ from board_cli.errors import CliError
 from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, destination, places
 from board_cli.upkeep.backups.archive import DATABASES, KEYS, UPLOADS, Archive, database_member
@@ -39,7 +39,7 @@ def run(arguments: argparse.Namespace) -> int:
         if containers.is_inside() and not containers.helm_release():
             _check_container(layout)
         destination.check(layout)
-        with ExitStack() as stack:
+        with working("reading the backup"), ExitStack() as stack:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
             if bucket := uploads_record.bucket_of_shell():  # The S3 bucket in BOARD_UPLOADS, if any.
                 may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()

@@ -11,6 +11,8 @@ import subprocess
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from datetime import datetime
 from http import HTTPStatus
 from typing import Any
@@ -22,13 +24,15 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.processes.activity import wait_for_exit
 from board_cli.sample import History, generate
 from board_cli.sample.texts import names
 from board_cli.services import GROUPS, SERVICES
 from board_cli.terminal import Terminal
 from board_cli.verify.log_view import ZONE
-from board_cli.waiting import wait_until
+from board_cli.waiting import StallTimeout, wait_until
 
+# Both timeouts count the time without progress.
 IMPORT_TIMEOUT_SECONDS = 120.0
 SHOWN_TIMEOUT_SECONDS = 120.0
 POLL_SECONDS = 0.1
@@ -43,28 +47,29 @@ def run(arguments: argparse.Namespace) -> int:
     board = Board.of(layout)
     sizes = {"count": SMALL_POSTS, "crowd": SMALL_CROWD} if arguments.small else {}
     began = time.monotonic()
-    try:
-        with terminal.progress() as progress:
-            progress.add_task("writing", total=None)
+    with closing(board), terminal.progress() as progress:
+        task = progress.add_task("writing the sample data", total=None)
+        try:
             people = list(log_in(layout, *names(), sample=True))
             (staff,) = log_in(layout, STAFF, staff=True, sample=True)
             history = generate(people, staff, board.boards(), datetime.now(ZONE), **sizes)
-            import_records(layout, {"articles": history.articles, "comments": history.comments, "views": history.views})
-            progress.add_task("waiting until the projections show it", total=None)
-            shown = _wait_shown(board, history) and wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS) == []
-    except (Refused, NoResponse) as error:
-        raise CliError(f"seeding stopped: {error}") from error
-    finally:
-        board.close()
-    count = f"{len(people)} people, {len(history.articles)} posts, {len(history.comments)} comments, {history.likes} likes"
-    if not shown:
-        raise CliError(f"{count} are written, but not shown within {SHOWN_TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+        except (Refused, NoResponse) as error:
+            raise CliError(f"seeding stopped: {error}") from error
+        import_records(layout, {"articles": history.articles, "comments": history.comments, "views": history.views})
+        count = f"{len(people)} people, {len(history.articles)} posts, {len(history.comments)} comments, {history.likes} likes"
+        try:
+            _wait_shown(layout, board, history, lambda text: progress.update(task, description=text))
+        except (CliError, Refused, NoResponse) as error:
+            raise CliError(
+                f"{count} are written, but not all are shown yet: {error}. "
+                f"Do not seed again: they appear when the services have caught up; see {PROGRAM} status"
+            ) from error
     terminal.say(f"seeded {count} in {time.monotonic() - began:.1f} s")
     return 0
 
 
 def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
-    """Run `manage.py import_articles` and the other imports. Raises CliError if one fails or times out.
+    """Run `manage.py import_articles` and the other imports. Raises CliError if one fails or stalls.
 
     They run at the same time, except in low-memory mode, which has room for only one more process.
     """
@@ -73,52 +78,64 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
 
 
 def _import_together(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
-    running = []
-    for noun, found in records.items():
-        service = SERVICES[OWNERS[noun]]
-        with tempfile.TemporaryFile() as lines:
-            lines.write("\n".join(json.dumps(record, ensure_ascii=False) for record in found).encode())
-            lines.seek(0)
-            process = subprocess.Popen(
-                layout.manage(f"import_{noun}"),
-                cwd=layout.service_directory(service),
-                env=layout.service_env(service),
-                stdin=lines,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                text=True,
-            )
-        running.append((noun, process))
-    for noun, process in running:
-        try:
-            output, _ = process.communicate(timeout=IMPORT_TIMEOUT_SECONDS)
-        except subprocess.TimeoutExpired as error:
-            raise CliError(f"no {noun} were imported within {IMPORT_TIMEOUT_SECONDS:.0f} s") from error
-        finally:
-            for _, other in running:
-                if process.returncode != 0:
-                    other.kill()  # One import has failed, so stop them all.
-        if process.returncode != 0:
-            raise CliError(f"{noun}: {(output.strip().splitlines() or ['it ended without output'])[-1]}")
+    with ExitStack() as stack:
+        running = []
+        for noun, found in records.items():
+            service, output = SERVICES[OWNERS[noun]], stack.enter_context(tempfile.TemporaryFile())
+            with tempfile.TemporaryFile() as lines:
+                lines.write("\n".join(json.dumps(record, ensure_ascii=False) for record in found).encode())
+                lines.seek(0)
+                process = subprocess.Popen(
+                    layout.manage(f"import_{noun}"),
+                    cwd=layout.service_directory(service),
+                    env=layout.service_env(service),
+                    stdin=lines,
+                    stdout=output,
+                    stderr=subprocess.STDOUT,
+                )
+            stack.enter_context(process)
+            stack.callback(process.kill)  # If one import fails, all are stopped.
+            running.append((noun, process, output))
+        for noun, process, output in running:
+            if not wait_for_exit(process, IMPORT_TIMEOUT_SECONDS):
+                raise CliError(f"the import of {noun} has made no progress for {IMPORT_TIMEOUT_SECONDS:.0f} s")
+            if process.returncode != 0:
+                output.seek(0)
+                last_lines = output.read().decode(errors="replace").strip().splitlines()
+                raise CliError(f"{noun}: {(last_lines or ['it ended without output'])[-1]}")
 
 
-def _wait_shown(board: Board, history: History) -> bool:
-    """Wait until all events are sent and read-view shows the last article and the last thread. Return False on timeout."""
+def _wait_shown(layout: Layout, board: Board, history: History, show: Callable[[str], object]) -> None:
+    """Follow the events from the outboxes through the groups to read-view. Raises CliError that names where they are stuck."""
+    stalled = f"for {SHOWN_TIMEOUT_SECONDS:.0f} s"
+    timeout = StallTimeout(SHOWN_TIMEOUT_SECONDS)
+    for _ in timeout.attempts(POLL_SECONDS):
+        if not (unsent := _unsent(board)):
+            break
+        timeout.note(sum(unsent.values()))
+        show(f"sending the events to Kafka: {sum(unsent.values())} left")
+    else:
+        raise CliError(f"the outbox of {' and '.join(unsent)} has sent nothing {stalled}")
+    if behind := wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS, show):
+        raise CliError(f"the lag has not fallen {stalled}: {'; '.join(behind)}")
+    show("waiting until read-view shows the posts")
+    if not wait_until(lambda: _is_projected(board, history), SHOWN_TIMEOUT_SECONDS, POLL_SECONDS):
+        raise CliError(f"read-view has had no lag {stalled}, but does not show the last post")
+
+
+def _unsent(board: Board) -> dict[str, int]:
+    """Return the number of events that wait in each service's outbox, if any. Those that Kafka refuses are not counted."""
+    outboxes = {OWNERS[noun]: board.call(OWNERS[noun], "GET", "outbox").json() for noun in ("articles", "comments")}
+    counts = {name: box["unsent"] - sum(refused["count"] for refused in box["refused"]) for name, box in outboxes.items()}
+    return {name: count for name, count in counts.items() if count > 0}
+
+
+def _is_projected(board: Board, history: History) -> bool:
+    """Return whether read-view shows the last article and the last thread."""
     counts = Counter(comment["article_id"] for comment in history.comments)
     last, last_thread = history.articles[-1], history.comments[-1]["article_id"]
     expected = [(last["id"], "like_count", len(last["likes"])), (last_thread, "comment_count", counts[last_thread])]
-
-    def is_shown() -> bool:
-        # The counts alone prove nothing: read-view fetches them from the owning services when it lacks an article.
-        return _is_sent(board) and all(_projected(board, article_id).get(name) == count for article_id, name, count in expected)
-
-    return wait_until(is_shown, SHOWN_TIMEOUT_SECONDS, POLL_SECONDS)
-
-
-def _is_sent(board: Board) -> bool:
-    """Return whether no event waits in an outbox, except those that Kafka refuses."""
-    outboxes = (board.call(OWNERS[noun], "GET", "outbox").json() for noun in ("articles", "comments"))
-    return all(outbox["unsent"] <= sum(refused["count"] for refused in outbox["refused"]) for outbox in outboxes)
+    return all(_projected(board, article_id).get(name) == count for article_id, name, count in expected)
 
 
 def _projected(board: Board, article_id: str) -> dict[str, Any]:

@@ -10,7 +10,6 @@ import os
 import re
 import subprocess
 import sys
-import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -26,10 +25,11 @@ from board_cli.startup.preconditions import CLUSTER_FILE, check_brokers, check_d
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import uploads
+from board_cli.waiting import StallTimeout
 
 EXTERNAL_BROKER = "BOARD_BOOTSTRAP_SERVERS"
 MAXMEMORY = "BOARD_VALKEY_MAXMEMORY"
-# Every step of the supervisor has a shorter limit of its own; this one is for a supervisor that hangs.
+# Every step of the supervisor has a limit of its own, and prints lines meanwhile. This limits the silence of one that hangs.
 DETACH_TIMEOUT_SECONDS = 600.0
 # The first start after a restore publishes all data to Kafka again, which can take hours on a large board.
 REPUBLISH_TIMEOUT_SECONDS = 12 * 3600.0
@@ -94,7 +94,7 @@ def external_broker() -> str:
 def _checked(name: str, value: str) -> str:
     if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", address) for address in value.split(",")):
         safe_value = value.rpartition("@")[2]  # The part before the @ may be a password.
-        raise CliError(f"{name}={safe_value!r} is not allowed: host:port, several with commas between")
+        raise CliError(f"{name}={safe_value!r} is not allowed: host:port, several with commas between, and no quotes")
     return value
 
 
@@ -179,17 +179,15 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
 
 def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
     """Print the supervisor's log. Return 0 at the line "ready", or the exit status if it ends before that."""
-    began, timeout_seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
+    timeout = StallTimeout(DETACH_TIMEOUT_SECONDS, REPUBLISH_TIMEOUT_SECONDS)
     with log_path.open(encoding="utf-8", errors="replace") as log:
-        while time.monotonic() < began + timeout_seconds:
+        for _ in timeout.attempts(POLL_SECONDS):
             has_ended = process.poll() is not None  # Checked before reading, so that its last lines are not missed.
             for line in log.read().splitlines():
                 terminal.say(line)
                 if line == "ready":
                     return 0
-                if line.startswith("board: republishing"):
-                    timeout_seconds = REPUBLISH_TIMEOUT_SECONDS
+                timeout.restart()
             if has_ended:
                 return process.returncode or 1
-            time.sleep(POLL_SECONDS)
-    raise CliError(f"the board was not ready within {timeout_seconds:.0f} s; see {log_path}")
+    raise CliError(f"the start of the board has made no progress for {DETACH_TIMEOUT_SECONDS:.0f} s; see {log_path}")

@@ -18,7 +18,6 @@ import json
 import time
 from contextlib import closing
 from dataclasses import dataclass
-from functools import partial
 from http import HTTPStatus
 
 from rich.progress import Progress
@@ -32,7 +31,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
 from board_cli.verify import (
     Differences,
@@ -72,8 +71,10 @@ def run(arguments: argparse.Namespace) -> int:
     action = "forget" if arguments.forget_lost_files else "missing"  # Both list the missing files; "forget" drops their pictures.
     try:
         with uploads.started(layout, uploads.bucket_of(layout), action) as file_checker:
-            findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
-            missing = json.loads(file_checker.line())
+            with working("comparing"):
+                findings = _compare_when_quiet(layout, terminal, arguments.timeout)
+            with working("checking the uploads"):
+                missing = json.loads(file_checker.line())
     except Delayed as delay:
         advice = f"see {PROGRAM} status, or give a longer --timeout"
         raise CliError(f"verification could not be completed within {arguments.timeout:g} s: {delay}; {advice}") from delay
@@ -88,17 +89,18 @@ def run(arguments: argparse.Namespace) -> int:
     return 1 if findings.differences.texts else 0
 
 
-def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
-    """Compare until nothing differs, or the log has stopped growing. Raises Delayed if a delay lasts until the deadline.
+def _compare_when_quiet(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Findings:
+    """Compare until nothing differs, or the log has stopped growing. Raises Delayed if a delay lasts for the timeout.
 
     The first pass with differences is kept until the log grows, and is reported even if later passes find none. The reason is
     that read-view repairs missing data when it is requested, so the comparison itself can hide a real difference.
     """
+    deadline = time.monotonic() + timeout_seconds  # It limits the repetitions only, and never cuts a pass short.
     event_count, grew_at = -1, 0.0
     first_mismatch: Findings | None = None
     while True:
         try:
-            findings = _compare_unless_delayed(layout, terminal, deadline)
+            findings = _compare_unless_delayed(layout, terminal, timeout_seconds)
         except Delayed:
             if time.monotonic() <= deadline:
                 time.sleep(POLL_SECONDS)
@@ -118,10 +120,10 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> 
         time.sleep(POLL_SECONDS)
 
 
-def _compare_unless_delayed(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
+def _compare_unless_delayed(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Findings:
     """Make one pass. Raises Delayed if a service could not give its final answers, so that the pass has to be repeated."""
     try:
-        findings = _compare(layout, terminal, deadline)
+        findings = _compare(layout, terminal, timeout_seconds)
     except Refused as refusal:
         if refusal.status == HTTPStatus.SERVICE_UNAVAILABLE:
             raise Delayed(f"a service is not ready: {refusal}") from refusal
@@ -131,7 +133,8 @@ def _compare_unless_delayed(layout: Layout, terminal: Terminal, deadline: float)
     return findings
 
 
-def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
+def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Findings:
+    """Make one pass. Each wait has the whole timeout, because the steps before it take long on a large board."""
     ledger = list(read_ledgers(layout.ledger_directory))
     people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
     # Whether a user likes an article can be read only with that user's token.
@@ -141,23 +144,31 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     promises = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in deleted_users]
     differences = Differences()
     with closing(board), terminal.progress() as progress:
-        log = read_log(layout.bootstrap_servers)
+        task = progress.add_task("reading the log", total=None)
+        log = read_log(layout.bootstrap_servers, lambda count: progress.update(task, completed=count))
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
-        lag_descriptions = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
+        progress.reset(task, description="waiting for the groups")
+        lag_descriptions = wait_for_groups(
+            layout.bootstrap_servers, GROUPS, timeout_seconds, lambda text: progress.update(task, description=text)
+        )
         if lag_descriptions:
             raise CliError("the groups do not reach the end: " + "; ".join(lag_descriptions))
-        wait_for_projections(board, deadline)
+        progress.update(task, description="waiting for read-view and search")
+        wait_for_projections(board, time.monotonic() + timeout_seconds)
+        progress.remove_task(task)
         sources = SourceData.read(board, log, ledger, progress)
         compare_ledger(board, promises, sources, differences, progress)
         compare_views(board, sources, log, differences, progress)
         compare_popular(board, log, differences)
         compare_search(board, sources, differences, progress)
-        _compare_notifications(layout, log, differences, progress, deadline)
+        _compare_notifications(layout, log, differences, progress, timeout_seconds)
         return Findings(differences, sources, log, len(ledger), is_read_view_complete(board))
 
 
-def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress, deadline: float) -> None:
+def _compare_notifications(
+    layout: Layout, log: LogView, differences: Differences, progress: Progress, timeout_seconds: float
+) -> None:
     """Compare each member's notifications with the log. This needs their tokens, because notifications are private."""
     people, tokens = people_in(log.causes), dict[str, str]()
     for start in range(0, len(people), TOKENS_AT_ONCE):
@@ -166,9 +177,11 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
         tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in deleted_users}
     with closing(Board.of(layout, tokens)) as board:
         if any_member := next(iter(tokens), None):
-            wait_for_notifications(board, deadline, any_member)
+            wait_for_notifications(board, time.monotonic() + timeout_seconds, any_member)
         members = progress.track(tokens, description="comparing the notifications")
-        compare_notifications(log.causes, members, partial(notifications_of, board, deadline), differences)
+        compare_notifications(
+            log.causes, members, lambda member: notifications_of(board, time.monotonic() + timeout_seconds, member), differences
+        )
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:

@@ -19,7 +19,8 @@ from board_cli.deployment.state import ProcessState, State, running_state
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.processes.parenthood import die_with_parent
-from board_cli.waiting import wait_until
+from board_cli.terminal import working
+from board_cli.waiting import StallTimeout
 
 WAIT_SECONDS = 120.0
 RESPONSE_SECONDS = 5.0
@@ -63,9 +64,15 @@ class RunningCluster:
                 os.kill(pid, signal.SIGTERM)
         self.wait(lambda: (now := self.processes()[name]).pid != pid and now.status == "ready", f"{name} to restart")
 
-    def wait(self, condition: Callable[[], bool], what: str) -> None:
-        if not wait_until(condition, WAIT_SECONDS, POLL_SECONDS, check=self._state):
+    def wait(self, condition: Callable[[], bool], what: str, timeout: StallTimeout | None = None) -> None:
+        """Wait for the condition. One that can measure progress reports it to `timeout`."""
+        with self._working(f"waiting for {what}"):
+            is_met = any(condition() for _ in (timeout or StallTimeout(WAIT_SECONDS)).attempts(POLL_SECONDS, self._state))
+        if not is_met:
             raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.log_directory}")
+
+    def _working(self, what: str) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext() if self._is_quiet else working(what)
 
     def snapshot(self) -> Cluster:
         """Return an empty snapshot if no broker responds."""
@@ -75,15 +82,17 @@ class RunningCluster:
             return Cluster()
 
     def snapshot_with(self, condition: Callable[[Cluster], bool], what: str) -> Cluster:
-        """Wait for a snapshot that has an active controller and satisfies the condition."""
-        snapshot = Cluster()
+        """Wait for a snapshot that has an active controller and satisfies the condition, and on while replicas join the ISR."""
+        snapshot, timeout = Cluster(), StallTimeout(WAIT_SECONDS)
 
         def is_found() -> bool:
             nonlocal snapshot
             snapshot = self.snapshot()
+            if snapshot.partitions:
+                timeout.note(sum(len(partition.replicas) - len(partition.isr) for partition in snapshot.partitions.values()))
             return snapshot.quorum is not None and condition(snapshot)
 
-        self.wait(is_found, what)
+        self.wait(is_found, what, timeout)
         return snapshot
 
     def move_replicas(self, command: str, *arguments: str, is_quiet: bool = False) -> None:
@@ -104,15 +113,16 @@ class RunningCluster:
                 return
 
     def _run(self, command: str, *arguments: str, is_quiet: bool) -> None:
-        result = subprocess.run(
-            (tinykraft(), command, *kafka_clients.options(self.layout), *arguments),
-            stdin=subprocess.DEVNULL,
-            capture_output=is_quiet,
-            text=True,
-            check=False,
-            # The command must die with this process, whose lock keeps drills and other scaling commands away.
-            preexec_fn=die_with_parent(),
-        )
+        with self._working(f"running tinykraft {command}") if is_quiet else contextlib.nullcontext():
+            result = subprocess.run(
+                (tinykraft(), command, *kafka_clients.options(self.layout), *arguments),
+                stdin=subprocess.DEVNULL,
+                capture_output=is_quiet,
+                text=True,
+                check=False,
+                # The command must die with this process, whose lock keeps drills and other scaling commands away.
+                preexec_fn=die_with_parent(),
+            )
         if result.returncode != 0:
             reason = f": {(result.stderr or result.stdout).strip()}" if is_quiet else ""
             raise CliError(f"tinykraft {command} has failed{reason}")

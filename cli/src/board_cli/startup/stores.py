@@ -6,13 +6,13 @@ import uuid
 
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.processes.activity import wait_for_exit
 from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import SERVICES, Service
-from board_cli.startup.steps import POLL_SECONDS, Check
-from board_cli.waiting import wait_until
+from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
 
-MANAGE_TIMEOUT_SECONDS = 120
+MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
 
 
 def name_cluster(layout: Layout) -> None:
@@ -43,8 +43,8 @@ def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *
     with tempfile.TemporaryFile() as output:
         process = launch(layout.manage_process(service, what, *arguments), output, fork)
         try:
-            if not wait_until(lambda: process.poll() is not None, MANAGE_TIMEOUT_SECONDS, POLL_SECONDS, check):
-                raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
+            if not wait_for_exit(process, MANAGE_TIMEOUT_SECONDS, check, STEP_TIMEOUT_SECONDS):
+                raise CliError(f"{what} has made no progress for {MANAGE_TIMEOUT_SECONDS} s")
         finally:
             if process.poll() is None:
                 process.kill()

@@ -31,12 +31,12 @@ from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
 from board_cli.startup import feature_levels, quorum_addresses, stores
 from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
-from board_cli.startup.steps import Say, run_in_fork
+from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.upkeep import republishing
-from board_cli.waiting import attempts
+from board_cli.waiting import Reminder, StallTimeout
 
 POLL_SECONDS = 0.05
 # The pause of the main loop while all children are ready and no drill runs. A signal, such as SIGCHLD, ends it at once.
@@ -141,25 +141,36 @@ class Supervisor:
                     self.say(f"starting {child.spec.name}")
                     self._start_child(child)
             if stage == 0:
-                stores.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
+                stores.make_keys(self.layout, self._during("making the keys"), self._forks.fork)
                 # This must follow `make_keys`, because the Django settings read the keys.
                 self._forks.prepare([child.spec for child in self.children if child.spec.stage > 0])
                 for service in SERVICES.values():
                     if service.database:
                         self.say(f"migrating {service.name}")
-                        stores.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
+                        stores.migrate(self.layout, service, self._during(f"migrating {service.name}"), self._forks.fork)
             self._wait_ready()
             if stage == 0:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
-                run_in_fork(self._set_up_cluster, self.raise_if_stopped, self.say)
-                feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
+                run_in_fork(self._set_up_cluster, self._during("creating topics"), self.say)
+                feature_levels.raise_levels(self.layout, self._during("checking the feature levels"), self.say)
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
-        run_in_fork(self._spread_leaders, self.raise_if_stopped, self.say)
+        run_in_fork(self._spread_leaders, self._during("electing leaders"), self.say)
         if self.layout.republish_marker.exists():  # After a restore, the log is refilled from the databases.
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
             self.layout.republish_marker.unlink(missing_ok=True)
+
+    def _during(self, what: str) -> Check:
+        """Return the check for a step of the start, which also says now and then that the step goes on."""
+        reminder = Reminder()
+
+        def check() -> None:
+            self.raise_if_stopped()
+            if reminder.is_due():
+                self.say(reminder.line(what))
+
+        return check
 
     def _child(self, spec: ProcessSpec) -> Child:
         return Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork)
@@ -211,9 +222,13 @@ class Supervisor:
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""
-        for _ in attempts(READY_TIMEOUT_SECONDS, POLL_SECONDS):
+        timeout, reminder = StallTimeout(READY_TIMEOUT_SECONDS), Reminder()
+        for _ in timeout.attempts(POLL_SECONDS):
             if not (unready := [child for child in self.children if child.state.status not in ("waiting", "ready")]):
                 return
+            timeout.note(len(unready))
+            if reminder.is_due():
+                self.say(reminder.line(f"waiting for {', '.join(child.spec.name for child in unready)}"))
             self.raise_if_stopped()
             self._reap(starting=True)
             self._note_ready()

@@ -14,6 +14,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
+from board_cli.terminal import working
 from board_cli.upkeep.backups import databases
 from board_cli.upkeep.backups.archive import UPLOADS, Archive
 
@@ -37,7 +38,7 @@ def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.
 
 def check(layout: Layout, bucket: str, *, if_used: str = "") -> None:
     """Check that the bucket works. If `if_used` is given, the bucket must be empty, and that text is the error's advice."""
-    with started(layout, bucket, "check") as process:
+    with started(layout, bucket, "check") as process, working(f"checking {bucket}"):
         if json.loads(process.line()) and if_used:  # The line says whether the bucket has pictures.
             raise CliError(
                 f"{bucket} has pictures already, and two boards there would delete each other's. Nothing was changed; "

@@ -3,6 +3,7 @@
 import json
 import os
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any
@@ -142,8 +143,8 @@ def _day(time: str) -> date:
     return datetime.fromisoformat(time).astimezone(ZONE).date()
 
 
-def read_log(bootstrap_servers: str) -> LogView:
-    """Read all topics from their beginning to their current end. Raises CliError if they cannot be read."""
+def read_log(bootstrap_servers: str, show: Callable[[int], object] = lambda count: None) -> LogView:
+    """Read all topics to their current end, calling `show` with the events so far. Raises CliError if they cannot be read."""
     view = LogView()
     # Partition EOF events are needed, because transaction markers may follow the last record.
     consumer = Consumer(
@@ -161,6 +162,7 @@ def read_log(bootstrap_servers: str) -> LogView:
         consumer.assign([TopicPartition(*partition, view.partitions[partition].start) for partition in ends])
         progress_at = time.monotonic()
         while ends:
+            show(view.events)
             for message in consumer.consume(BATCH, timeout=BATCH_SECONDS):
                 _read_message(view, message, ends)
                 progress_at = time.monotonic()
