@@ -89,6 +89,8 @@ class FakePosting:
 class FakeDrill(Drill):
     """Touches no broker. `done` lists the actions that it would have taken, and `reported` its messages."""
 
+    posts_left: int | None = 0
+
     def __init__(self, *snapshots: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
         self.layout = Layout(data)
         self.replicas = 3
@@ -110,6 +112,9 @@ class FakeDrill(Drill):
     def delete_posts(self) -> int:
         self.done.append("delete the posts")
         return 0
+
+    def remaining_posts(self) -> int | None:
+        return self.posts_left
 
     def pid_of(self, name: str) -> int:
         return self.pids[name]

@@ -96,7 +96,7 @@ def test_deletion_of_posts_is_reported_only_if_there_are_posts(
     drill: Drill, monkeypatch: pytest.MonkeyPatch, has_posts: bool
 ) -> None:
     done: list[str] = []
-    people = SimpleNamespace(have_posts=lambda: has_posts, delete_posts=lambda: done.append("deleted"))
+    people = SimpleNamespace(have_posts=lambda: has_posts, delete_posts=lambda show: done.append("deleted"))
     monkeypatch.setattr(drills, "People", lambda layout, count: people)
     monkeypatch.setattr(drill, "report", lambda text: done.append(text.en))
     drill.delete_posts()

@@ -5,43 +5,82 @@ id 9.
 """
 
 from collections.abc import Iterator
+from itertools import repeat
 from pathlib import Path
 
 import pytest
+from board_cli import waiting
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.deployment.layout import Layout
 from board_cli.drills import people
 from board_cli.drills.people import People
 
 
 class FakeBoard:
-    """Lists the posts of two simulated users (7 and 8), and one of a real member (5)."""
+    """Has posts of two simulated users (7 and 8), and one of a real member (5). A deletion takes one second."""
 
-    def __init__(self) -> None:
-        self.deleted: list[tuple[str, str]] = []
+    def __init__(self, clock: list[float]) -> None:
+        self.writers = {"14": "7", "13": "5", "12": "8", "11": "7"}
+        self.errors: dict[str, Iterator[Exception]] = {}  # What the deletions of a post raise, or with the key "list" the lists.
+        self._clock = clock
 
-    def pages(self, service: str, path: str, *, board_id: str) -> Iterator[dict[str, str]]:
+    def pages(self, service: str, path: str, *, board_id: str) -> list[dict[str, str]]:
         assert (service, path, board_id) == ("article", "articles", "9")
-        for article_id, writer_id in (("14", "7"), ("13", "5"), ("12", "8"), ("11", "7")):
-            yield {"id": article_id, "writer_id": writer_id}
+        self._fail("list")
+        return [{"id": article_id, "writer_id": writer_id} for article_id, writer_id in self.writers.items()]
 
     def delete_article(self, article_id: str, writer_id: str) -> None:
-        self.deleted.append((article_id, writer_id))
+        self._clock.append(1.0)
+        self._fail(article_id)
+        assert self.writers.pop(article_id) == writer_id
+
+    def _fail(self, key: str) -> None:
+        if error := next(self.errors.get(key, iter(())), None):
+            raise error
 
 
-def test_only_the_drills_posts_are_deleted_and_within_a_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    board = FakeBoard()
+@pytest.fixture
+def board(monkeypatch: pytest.MonkeyPatch, clock: list[float]) -> FakeBoard:
+    monkeypatch.setattr(people, "time", waiting.time)
+    return FakeBoard(clock)
+
+
+@pytest.fixture
+def users(monkeypatch: pytest.MonkeyPatch, board: FakeBoard) -> People:
     # All accounts that a drill may use, by user id. This drill uses only the first, but deletes the posts of them all.
     monkeypatch.setattr(people, "log_in", lambda layout, *names, sample: dict(zip("7801234", names, strict=False)))
     monkeypatch.setattr(people, "ensure_board", lambda *_: "9")
     monkeypatch.setattr(People, "open", lambda self: board)
-    users = People(Layout(Path("/data")), 1)
+    return People(Layout(Path("/data")), 1)
+
+
+def test_only_the_drills_posts_are_deleted(users: People, board: FakeBoard) -> None:
     assert users.ids == ("7",)
     assert users.have_posts()
-    users.delete_posts()
-    assert board.deleted == [("14", "7"), ("12", "8"), ("11", "7")]
-    board.deleted.clear()
-    monkeypatch.setattr(people, "DELETE_SECONDS", -1.0)  # The time limit has already passed.
-    users.delete_posts()
-    assert board.deleted == []
-    monkeypatch.setattr(board, "pages", lambda *_, board_id: iter([{"id": "13", "writer_id": "5"}]))
+    assert (users.delete_posts(), users.remaining, board.writers) == (3, 0, {"13": "5"})
     assert not users.have_posts()
+
+
+def test_slow_cleanup_goes_on_to_the_end_and_shows_what_is_left(users: People, board: FakeBoard) -> None:
+    board.writers = dict.fromkeys(map(str, range(100)), "7")
+    shown: list[int] = []
+    assert (users.delete_posts(shown.append), users.remaining) == (100, 0)
+    assert shown == list(range(95, 0, -5))
+
+
+def test_failed_requests_are_repeated(users: People, board: FakeBoard) -> None:
+    board.errors = {"list": iter([NoResponse("GET")]), "12": iter([Refused(503, "busy"), NoResponse("DELETE")])}
+    assert (users.delete_posts(), users.remaining, board.writers) == (3, 0, {"13": "5"})
+
+
+def test_post_that_cannot_be_deleted_is_counted_and_holds_up_no_other(
+    users: People, board: FakeBoard, clock: list[float]
+) -> None:
+    board.errors = {"11": repeat(Refused(403, "forbidden"))}
+    assert (users.delete_posts(), users.remaining, board.writers) == (2, 1, {"13": "5", "11": "7"})
+    assert people.DELETE_SECONDS < sum(clock) < people.DELETE_SECONDS + 10
+
+
+def test_number_of_posts_is_unknown_if_they_cannot_be_listed(users: People, board: FakeBoard) -> None:
+    board.errors = {"list": repeat(NoResponse("GET"))}
+    assert (users.delete_posts(), users.remaining) == (0, None)

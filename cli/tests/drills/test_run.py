@@ -65,3 +65,28 @@ def test_kafka_and_http_errors_become_cli_errors(error: Exception, message: str,
     monkeypatch.setitem(run.SCRIPTS, "acks", fail)
     with pytest.raises(CliError, match=message):
         run.measure("acks", FakeDrill(snapshot(1)))
+
+
+@pytest.mark.parametrize(("left", "fact"), [(783, 783), (None, "UNKNOWN")])
+def test_posts_that_remain_are_counted_in_the_outcome(left: int | None, fact: int | str) -> None:
+    drill = FakeDrill(snapshot(1))
+    drill.posts_left = left
+    assert run.measure("acks", drill).facts == {"remaining_posts": fact}
+
+
+@pytest.mark.parametrize("error", [CliError("broker 2 did not end"), KeyboardInterrupt(), SystemExit("SIGTERM")])
+@pytest.mark.parametrize("has_posted", [True, False])
+def test_drill_that_ends_early_says_how_to_delete_its_posts(
+    error: BaseException, has_posted: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(drill: Drill) -> Outcome:
+        raise error
+
+    monkeypatch.setitem(run.SCRIPTS, "acks", fail)
+    monkeypatch.setattr(run, "PROGRAM", "docker compose run --rm board")
+    drill = FakeDrill(snapshot(1))
+    drill.posts_left = None if has_posted else 0
+    with pytest.raises(type(error)):
+        run.measure("acks", drill)
+    advice = "practice posts may remain at /b/drills; to delete them, run docker compose run --rm board drill one-post"
+    assert drill.reported == [advice] * has_posted

@@ -183,8 +183,15 @@ def test_lag_that_remains_raises_at_the_timeout(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, found: Cluster | None
 ) -> None:
     script_snapshots(monkeypatch, behind(3), found)
-    with pytest.raises(CliError, match="after 0 s the groups have not caught up"):
+    with pytest.raises(CliError, match="the lag of the groups has not fallen for 0 s"):
         cluster.watch_lag(0)
+
+
+def test_lag_is_waited_for_while_it_falls(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, clock: list[float]) -> None:
+    monkeypatch.setattr("board_cli.drills.view.POLL_SECONDS", 1.0)
+    script_snapshots(monkeypatch, behind(20), *(behind(20 - done, committed=10 + done) for done in range(21)))
+    cluster.watch_lag(2)
+    assert sum(clock) == 20
 
 
 def test_offset_queries_retry_until_the_value_is_known(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,10 +18,10 @@ from board_lessons.text import Text
 from board_cli.deployment import containers
 from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.state import require_running
-from board_cli.drills import boards, drill_lock, processes
+from board_cli.drills import boards, drill_lock, processes, texts
 from board_cli.drills import run as drills
 from board_cli.drills.drill import Drill, Outcome
-from board_cli.terminal import Terminal, plain_table
+from board_cli.terminal import Terminal, plain_table, working
 
 MEASURED = Text("측정한 답", "measured")
 MEASURED_SINGLE = Text("복제본이 하나일 때", "with one replica")
@@ -54,7 +54,7 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         _ask(terminal, definition, language)
         from_page = arguments.lock is not None
-        with processes.of(layout, held_lock.journal) as reached:
+        with processes.of(layout, held_lock.journal) as reached, working(texts.STILL_RUNNING.of(language)):
             replicas, topic = arguments.replicas, definition.topics[0]
             drill = Drill(layout, terminal, language, held_lock, replicas, topic=topic, is_watched=from_page, processes=reached)
             outcome = drills.measure(definition.name, drill)
@@ -97,7 +97,7 @@ def _explain(terminal: Terminal, definition: Definition, outcome: Outcome, langu
             terminal.say(f"{verdict.of(language)}: {lesson.sentence.of(language)}")
     explanation = definition.why if outcome.holds else definition.otherwise  # `holds`: the result confirms the lesson.
     terminal.say((single or explanation).of(language))
-    for line in cleaning_up(outcome.facts, language):  # How many posts the drill's cleanup has deleted.
+    for line in cleaning_up(outcome.facts, language):  # How many posts the drill's cleanup has deleted, and left.
         terminal.say(f"\n{line}")
 
 

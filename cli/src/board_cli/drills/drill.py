@@ -15,6 +15,7 @@ from board_lessons.facts import FACTS
 from board_lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.deployment.state import ProcessState
 from board_cli.drills import texts
@@ -92,10 +93,19 @@ class Drill:
 
     def delete_posts(self) -> int:
         """Delete the posts of this drill and of earlier ones, and return their number."""
-        if self._people is None or not self._people.have_posts():
+        if self._people is None:
             return 0
+        try:
+            if not self._people.have_posts():
+                return 0
+        except (Refused, NoResponse):
+            pass  # `delete_posts` asks again.
         self.report(texts.DELETE_POSTS)
-        return self._people.delete_posts()
+        return self._people.delete_posts(lambda remaining: self.report(texts.POSTS_TO_DELETE, count=remaining))
+
+    def remaining_posts(self) -> int | None:
+        """Return how many posts `delete_posts` has left, or None if it has not run or could not list them."""
+        return 0 if self._people is None else self._people.remaining
 
     def posting(self, writers: int = 1, interval_seconds: float = INTERVAL_SECONDS) -> Posting:
         """Return a context manager during which simulated users post continuously."""

@@ -1,15 +1,16 @@
 """Maps the name of each drill (failure experiment) to its function, and runs one with health checks before and after."""
 
-import contextlib
 from collections.abc import Callable
 from dataclasses import replace
 
+from board_lessons.facts import UNKNOWN
 from confluent_kafka import KafkaException
 
 from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import brokers, consumers, growing, members, migration, producers, records, tasks, texts, transactions
-from board_cli.drills.drill import BACK_SECONDS, Drill, Outcome
+from board_cli.drills.drill import BACK_SECONDS, Drill, Facts, Outcome
 from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
 
 SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "one-post": records.one_post,
@@ -41,6 +42,16 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
 
 def measure(name: str, drill: Drill) -> Outcome:
     """Run a drill, with a healthy cluster before and after. Raises CliError if it cannot measure or restore something."""
+    try:
+        return _measure(name, drill)
+    except BaseException:
+        # Nothing is deleted here, because the board may be broken, and Ctrl-C must end the drill at once.
+        if drill.remaining_posts() != 0:
+            drill.report(texts.POSTS_MAY_REMAIN, program=PROGRAM)
+        raise
+
+
+def _measure(name: str, drill: Drill) -> Outcome:
     if unfinished := drill.layout.membership.unfinished:  # A message if a broker is half added or half removed.
         raise CliError(unfinished)
     drill.in_sync()  # Waits until every broker is alive and every replica is in the ISR.
@@ -51,10 +62,16 @@ def measure(name: str, drill: Drill) -> Outcome:
     except (Refused, NoResponse) as error:
         raise CliError(f"it could not be measured: {error}") from error
     drill.in_sync()
-    with contextlib.suppress(Refused, NoResponse):  # the next drill that posts deletes what is left
-        if deleted := drill.delete_posts():
-            # The deletions add records, which would otherwise seem to contradict the drill's results.
-            outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})
+    outcome = replace(outcome, facts={**outcome.facts, **_clean_up(drill)})
     drill.view.watch_lag(BACK_SECONDS)  # Waits until the consumer groups have caught up.
     drill.report(texts.BACK)  # Tells the user that the cluster is healthy again.
     return outcome
+
+
+def _clean_up(drill: Drill) -> Facts:
+    facts: Facts = {}
+    if deleted := drill.delete_posts():
+        facts["deleted_posts"] = deleted  # The deletions add records, which would otherwise seem to contradict the results.
+    if (remaining := drill.remaining_posts()) != 0:
+        facts["remaining_posts"] = remaining or UNKNOWN
+    return facts

@@ -75,6 +75,12 @@ RECORD = Text("{record}: {type}", "{record}: {type}")
 POSTS_IN_PARTITION = Text("파티션 {partition}: 새 글 {count}개", "partition {partition}, new posts: {count}")
 LIKES_TAKEN = Text("글 A와 B에 번갈아 좋아요를 {count}번 눌렀습니다", "A and B were liked in turn, {count} times together")
 DELETE_POSTS = Text("훈련에서 쓴 글을 삭제합니다", "deleting the posts of the drill")
+POSTS_TO_DELETE = Text("아직 삭제할 글: {count}개", "posts still to delete: {count}")
+POSTS_MAY_REMAIN = Text(
+    "실습용 글이 /b/drills에 남아 있을 수 있습니다. 삭제하는 명령: {program} drill one-post",
+    "practice posts may remain at /b/drills; to delete them, run {program} drill one-post",
+)
+STILL_RUNNING = Text("훈련이 진행 중입니다", "the drill is still running")
 STILL_THERE = Text("{record}: 삭제한 뒤에도 그대로 있습니다", "{record} is unchanged after the deletion")
 
 # Consumers.

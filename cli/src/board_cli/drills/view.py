@@ -15,7 +15,7 @@ from board_cli.drills import playground, texts
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS, TOPICS
-from board_cli.waiting import attempts
+from board_cli.waiting import StallTimeout, attempts
 
 POLL_SECONDS = 0.1
 SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})  # The topics that a snapshot keeps.
@@ -127,16 +127,21 @@ class ClusterView:
         raise CliError(f"{what} cannot be read; see {PROGRAM} status")
 
     def watch_lag(self, timeout_seconds: float) -> None:
-        """Report the lag until the groups have read the records that exist now. On a busy board the total lag is never 0."""
+        """Report the lag until the groups have read the records that exist now. On a busy board the total lag is never 0.
+
+        Raises CliError if the lag does not fall for `timeout_seconds`.
+        """
         ends = self.ends(*TOPICS)
         reported_lag: int | None = None
-        for _ in attempts(timeout_seconds, POLL_SECONDS):
+        timeout = StallTimeout(timeout_seconds)
+        for _ in timeout.attempts(POLL_SECONDS):
             if (lag := _lag_until(ends, self.snapshot())) == 0:
                 return
             if lag is not None and lag != reported_lag:
                 self._report(texts.LAG, lag=lag)
                 reported_lag = lag
-        raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
+                timeout.note(lag)
+        raise CliError(f"the lag of the groups has not fallen for {timeout_seconds:.0f} s; look at {PROGRAM} groups")
 
 
 def has_left_isr(snapshot: Cluster, broker_id: int) -> bool:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from board_lessons.text import Text
+from board_lessons.text import PROGRAM, Text
 
 # A template for each name of a measurement.
 FACTS = {
@@ -95,26 +95,32 @@ FACTS = {
         "뒷정리로 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
         "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",
     ),
+    "remaining_posts": Text(
+        "지우지 못해 /b/drills에 남은 실습용 글의 수: {value}. 삭제하는 명령: {program} drill one-post",
+        "practice posts that remain at /b/drills: {value}. To delete them, run {program} drill one-post",
+    ),
 }
 # The values of these facts have an offset for each partition, such as "12/9/14".
 BY_PARTITION = {"committed", "end", "continued_at", "newcomer_at"}
 OFFSET = Text("파티션 {partition}: {offset}", "partition {partition}: {offset}")
-# A broker's responses to a write.
+UNKNOWN = "UNKNOWN"
+# The values that are words: a count that could not be read, and a broker's responses to a write.
 ANSWERS = {
+    UNKNOWN: Text("알 수 없음", "unknown"),
     "OK": Text("성공", "accepted"),
     "NOT_ENOUGH_REPLICAS": Text("거절(NOT_ENOUGH_REPLICAS)", "refused (NOT_ENOUGH_REPLICAS)"),
 }
 # These facts count a drill's cleanup. They are shown separately, because among the results they would look like a loss.
-CLEANING_UP = {"deleted_posts"}
+CLEANING_UP = {"deleted_posts", "remaining_posts"}
 
 
-def say(name: str, value: float | str, language: str) -> str:
+def say(name: str, value: float | str, language: str, program: str = PROGRAM) -> str:
     if name in BY_PARTITION:
         offsets = enumerate(str(value).split("/"))
         value = ", ".join(OFFSET.of(language, partition=partition, offset=offset) for partition, offset in offsets)
     elif answer := ANSWERS.get(str(value)):
         value = answer.of(language)
-    return FACTS[name].of(language, value=value)
+    return FACTS[name].of(language, value=value, program=program)
 
 
 def results(facts: Mapping[str, float | str], language: str) -> list[str]:
@@ -122,5 +128,6 @@ def results(facts: Mapping[str, float | str], language: str) -> list[str]:
     return [say(name, value, language) for name, value in facts.items() if name in FACTS and name not in CLEANING_UP]
 
 
-def cleaning_up(facts: Mapping[str, float | str], language: str) -> list[str]:
-    return [say(name, value, language) for name, value in facts.items() if name in CLEANING_UP]
+def cleaning_up(facts: Mapping[str, float | str], language: str, program: str = PROGRAM) -> list[str]:
+    """Render what the cleanup has deleted and left. `program` is the board's command as the reader types it."""
+    return [say(name, value, language, program) for name, value in facts.items() if name in CLEANING_UP]

@@ -123,6 +123,15 @@ def test_results_follow_the_drills_order_and_exclude_the_clean_up(
     assert re.findall("<li>(.*)</li>", list_html) == results and clean_up_note in after_the_list
 
 
+def test_posts_that_remain_are_shown_with_the_command_of_the_deployment(join: Any, control: ControlPort, settings: Any) -> None:
+    staff = join("minji", is_staff=True, language="en")
+    predict_and_start(staff)
+    control.end(1, holds=True, remaining_posts=783)
+    assert "remain at /b/drills: 783. To delete them, run ./board drill one-post" in staff.get("/learn/12").text
+    settings.COMPOSE_BROKERS = PUBLISHED
+    assert "To delete them, run docker compose run --rm board drill one-post" in staff.get("/learn/12").text
+
+
 def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     predict_and_start(staff)

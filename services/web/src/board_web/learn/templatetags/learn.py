@@ -9,6 +9,8 @@ from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
 
+from board_web.deployment import board_command
+
 register = template.Library()
 
 
@@ -32,7 +34,7 @@ def facts(outcome: dict[str, Any]) -> list[str]:
 
 @register.filter
 def cleaned_up(outcome: dict[str, Any]) -> list[str]:
-    return cleaning_up(outcome["facts"], get_language() or "ko")
+    return cleaning_up(outcome["facts"], get_language() or "ko", board_command())
 
 
 @register.filter
