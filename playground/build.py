@@ -17,7 +17,7 @@ import webbrowser
 from pathlib import Path
 
 from board_cli.errors import CliError
-from board_cli.terminal import Terminal
+from board_cli.terminal import Terminal, working
 from markdown_it import MarkdownIt
 from parts import ROOT, parts
 from playground.replay import SHOWN_IN
@@ -123,7 +123,8 @@ def main(argv: list[str]) -> int:
         return failed(str(error))
     try:
         write_site(site, found)
-        write_file(file, found)
+        with working("compressing the page"):
+            write_file(file, found)
     except CliError as error:
         return failed(str(error))
     except OSError as error:

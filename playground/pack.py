@@ -6,6 +6,7 @@ exercises every feature, and then packs only the standard library modules that w
 
 import ast
 import io
+import itertools
 import sys
 import zipfile
 from collections.abc import Callable
@@ -24,18 +25,27 @@ await create_topic("t")
 print(await produce("t", "k", "v"), await read("t", 0))
 1 / 0
 """
+STEPS, STEP_NUMBERS = len(STORIES) + 4, itertools.count(1)
+
+
+def begin_step(what: str) -> None:
+    """Print a line that `parts.py` shows as the progress."""
+    print(f"step {next(STEP_NUMBERS)} of {STEPS}: {what}", flush=True)  # noqa: T201 - Pyodide has no `Terminal`
 
 
 def do_everything() -> None:
     """Exercise every feature of the page, so that all modules that it needs are imported."""
+    begin_step("running an example")
     examples.run(EXAMPLE, 1)
     examples.run("this is no Python", 1)
     tab = Tab()
     tab.do("send", '["key", "text"]')
     for name in STORIES:
+        begin_step(f"running the lesson {name}")
         tab.tell(name)
         while '"told": null' in tab.update():
             tab.advance(1000, float("inf"))
+    begin_step("replaying a simulation")
     replay.replay("cluster-disk", 1, None, lambda now_ms: None)
 
 
@@ -85,4 +95,7 @@ def pack(path: str, is_wanted: Callable[[str], bool] = lambda name: True) -> byt
 def main() -> dict[str, bytes]:
     do_everything()
     used = loaded()
-    return {"library.zip": pack(LIBRARY, lambda name: name in used or name.startswith(ALWAYS)), "cluster.zip": pack(CLUSTER)}
+    begin_step("compiling the standard library")
+    library = pack(LIBRARY, lambda name: name in used or name.startswith(ALWAYS))
+    begin_step("compiling the brokers")
+    return {"library.zip": library, "cluster.zip": pack(CLUSTER)}

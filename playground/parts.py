@@ -11,16 +11,18 @@ import subprocess
 import tarfile
 import tempfile
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.processes.activity import wait_for_exit
+from board_cli.terminal import Terminal, working
 
 ROOT = Path(__file__).resolve().parents[1]
 HERE, BUILD = ROOT / "playground", ROOT / "build"
 PYODIDE = "pyodide@314.0.7"
 PYODIDE_SHA256 = "66b7949e5a0cba2250b586d7e368bf12fb482800748d182c4618254b685ffaa0"
-NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600
+NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600  # Both count only the time in which the program is idle.
 # The broker's modules that need a real operating system, which the browser cannot use.
 REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
@@ -57,7 +59,8 @@ def _pyodide() -> Path:
     directory = BUILD / PYODIDE
     if not (directory / "package").exists():
         directory.mkdir(parents=True, exist_ok=True)
-        archive = directory / _run(["npm", "pack", "--loglevel=error", PYODIDE], directory, NPM_TIMEOUT_SECONDS).split()[-1]
+        with working(f"downloading {PYODIDE}"):
+            archive = directory / _run(["npm", "pack", "--loglevel=error", PYODIDE], directory, NPM_TIMEOUT_SECONDS).split()[-1]
         found = hashlib.sha256(archive.read_bytes()).hexdigest()
         if found != PYODIDE_SHA256:
             raise CliError(f"{archive} has the SHA-256 {found}, not {PYODIDE_SHA256}; remove it and try again")
@@ -82,10 +85,18 @@ def _archives(interpreter: Path) -> Path:
             packed = Path(temporary) / "packed"
             packed.mkdir()
             (packed / "sources.zip").write_bytes(sources)
-            arguments = [interpreter, packed / "sources.zip", HERE / "pack.py", packed]
-            _run(["node", str(HERE / "pack.mjs"), *map(str, arguments)], ROOT, PACK_TIMEOUT_SECONDS)
+            _pack([interpreter, packed / "sources.zip", HERE / "pack.py", packed])
             packed.rename(directory)
     return directory
+
+
+def _pack(arguments: list[Path]) -> None:
+    terminal = Terminal(stderr=True)
+    terminal.say("compiling the brokers for the browser; this takes up to two minutes, and longer on a busy machine")
+    with terminal.progress() as progress:
+        task = progress.add_task("starting Pyodide", total=None)
+        command = ["node", str(HERE / "pack.mjs"), *map(str, arguments)]
+        _run(command, ROOT, PACK_TIMEOUT_SECONDS, lambda line: progress.update(task, description=line))
 
 
 def _packed_sources() -> bytes:
@@ -104,14 +115,26 @@ def _sources() -> Iterator[tuple[str, bytes]]:
                 yield name, path.read_bytes()
 
 
-def _run(command: list[str], directory: Path, timeout_seconds: float) -> str:
-    """Run a command and return its output. Raises CliError if it is missing, fails or times out."""
-    try:
-        done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=timeout_seconds, check=False)
-    except FileNotFoundError as error:
-        raise CliError(f"{command[0]} was not found; install Node.js 18 or newer, which brings it") from error
-    except subprocess.TimeoutExpired as error:
-        raise CliError(f"{command[0]} did not end within {timeout_seconds:g} s") from error
-    if done.returncode != 0:
-        raise CliError(f"{command[0]} {Path(command[1]).name} failed:\n{done.stderr.strip()[-2000:]}")
-    return done.stdout
+def _run(command: list[str], directory: Path, timeout_seconds: float, show: Callable[[str], None] = lambda line: None) -> str:
+    """Run a command and return its output. `show` gets its latest line. Raises CliError if it is missing, fails or stalls."""
+    with tempfile.NamedTemporaryFile() as output, tempfile.TemporaryFile() as errors:
+
+        def show_last_line() -> None:
+            if lines := Path(output.name).read_text("utf-8").split("\n")[:-1]:  # Skips an unfinished line.
+                show(lines[-1])
+
+        try:
+            process = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=errors)
+        except FileNotFoundError as error:
+            raise CliError(f"{command[0]} was not found; install Node.js 18 or newer, which brings it") from error
+        try:
+            if not wait_for_exit(process, timeout_seconds, show_last_line):
+                raise CliError(f"{command[0]} has made no progress for {timeout_seconds:g} s")
+        finally:
+            process.kill()
+            process.wait()
+        if process.returncode != 0:
+            errors.seek(0)
+            why = errors.read().decode(errors="replace").strip()[-2000:]
+            raise CliError(f"{command[0]} {Path(command[1]).name} failed:\n{why}")
+        return Path(output.name).read_text("utf-8")
