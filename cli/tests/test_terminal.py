@@ -42,8 +42,9 @@ def test_long_work_prints_its_innermost_step_to_standard_error(
     with working("purging"):
         with Terminal().progress() as progress:
             progress.add_task("checking", total=1, completed=1)
-            progress.add_task("copying", total=8, completed=2)
-            expect("copying: 25% (")
+            for number in progress.track(range(8), description="copying"):
+                if number == 2:
+                    expect("copying: 25% (")
         expect("purging (")
 
 

@@ -41,7 +41,8 @@ class Terminal(Console):
 
     def progress(self, *columns: ProgressColumn) -> Progress:
         """Return a progress bar that disappears at the end. Without a terminal, it prints its current task now and then."""
-        return _Bars(*columns, console=self, transient=True, disable=not self.is_terminal)
+        # With `auto_refresh`, `track` would count only while the bar is shown.
+        return _Bars(*columns, console=self, transient=True, auto_refresh=self.is_terminal, disable=not self.is_terminal)
 
     def on_broken_pipe(self) -> None:
         """Discard all further output."""

@@ -92,7 +92,7 @@ def _members(
 
     Files are read after the databases' snapshot, so every upload that a row names exists, unless it has been deleted.
     """
-    tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
+    tasks = {reader: progress.add_task(f"reading {reader.name}", total=None) for reader in readers}
     # Web, which has the keys and the uploads, needs the most memory. It comes last, when the other readers have ended.
     for reader in sorted(databases.take_snapshots(readers), key=lambda reader: SERVICES[reader.name].keys):
         if SERVICES[reader.name].keys:
