@@ -57,11 +57,12 @@ def test_output_explains_the_measured_answer_in_the_chosen_language(
 
     assert run(monkeypatch, measure, "--language", "en") == 0
     output = capsys.readouterr().out
-    assert output.startswith(ACKS_DRILL.question.en)
+    assert ACKS_DRILL.background is not None and ACKS_DRILL.details is not None
+    assert output.startswith(f"{ACKS_DRILL.background.en}\n\n{ACKS_DRILL.question.en}")
     for text in (
         f"measured: 2. {ACKS_DRILL.answers[1].en}\n  3 accepted",
-        f"this sentence holds: {SENTENCE.en}",
-        ACKS_DRILL.why.en,
+        f"confirmed: {SENTENCE.en}",
+        f"{ACKS_DRILL.why.en}\n\nmore detail: {ACKS_DRILL.details.en}",
     ):
         assert text in output
     assert run(monkeypatch, lambda name, drill: Outcome(None, False), "--language", "ko") == 0
@@ -69,10 +70,11 @@ def test_output_explains_the_measured_answer_in_the_chosen_language(
     for text in (
         ACKS_DRILL.question.ko,
         "측정한 답: 이 가운데에는 없습니다",  # "Measured answer: none of these"
-        "이번에는 이 문장이 맞지 않았습니다",  # "This time the sentence did not hold"
+        "이번에는 확인하지 못했습니다",  # "Not confirmed this time"
         ACKS_DRILL.otherwise.ko,
     ):
         assert text in output
+    assert ACKS_DRILL.details.ko not in output
     assert asked == [("acks", 3)]
     latest = drill_lock.latest(layout)
     assert latest is not None
@@ -94,7 +96,7 @@ def test_run_with_one_replica_gets_its_own_explanation(
     assert run(monkeypatch, lambda name, drill: Outcome(0, False, {"lost": 0}), "--language", "en", "--replicas", "1") == 0
     output = capsys.readouterr().out
     assert ACKS_DRILL.single is not None and output.endswith(f"{ACKS_DRILL.single.en}\n")
-    assert "\nwith one replica: 0 lost\nthis time the sentence does not hold: " in output and "measured" not in output
+    assert "\nwith one replica: 0 lost\nnot confirmed this time: " in output and "measured" not in output
     latest = drill_lock.latest(layout)
     assert latest is not None and latest.replicas == 1
 

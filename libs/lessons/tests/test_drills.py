@@ -19,14 +19,15 @@ from board_lessons.steps import LESSONS
 from board_lessons.text import LANGUAGES, Text
 
 SENTENCES_MAX = 3
+WORDS_MAX = {"ko": 18, "en": 26}  # In one sentence. A Korean word includes its particles.
 ANSWERS = 3
 # Names of topics and settings are the same in all languages.
 HANGUL = re.compile("[가-힣]")
 
 
 def texts(drill: Drill) -> list[Text]:
-    found = [drill.title, drill.question, drill.button, drill.why, drill.otherwise]
-    return found if drill.single is None else [*found, drill.single]
+    found = [drill.title, drill.question, drill.button, drill.why, drill.otherwise, drill.single, drill.background, drill.details]
+    return [text for text in found if text is not None]
 
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
@@ -42,9 +43,11 @@ def test_a_drill_is_complete_in_both_languages(drill: Drill) -> None:
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_explanation_has_at_most_three_sentences(drill: Drill, language: str) -> None:
-    sentences = re.findall(r"[.?](?= |$)", drill.why.of(language))
-    assert 1 <= len(sentences) <= SENTENCES_MAX
+def test_background_and_explanation_have_at_most_three_short_sentences(drill: Drill, language: str) -> None:
+    for text in filter(None, (drill.background, drill.why)):
+        sentences = re.split(r"(?<=[.?!]) ", text.of(language))
+        assert len(sentences) <= SENTENCES_MAX
+        assert [sentence for sentence in sentences if len(sentence.split()) > WORDS_MAX[language]] == []
 
 
 def test_each_of_the_nineteen_lessons_has_its_own_drill() -> None:

@@ -26,8 +26,9 @@ from board_cli.terminal import Terminal, plain_table, working
 MEASURED = Text("측정한 답", "measured")
 MEASURED_SINGLE = Text("복제본이 하나일 때", "with one replica")
 NONE_OF_THEM = Text("이 가운데에는 없습니다", "none of these answers")
-HOLDS = Text("이 문장은 맞습니다", "this sentence holds")
-DOES_NOT_HOLD = Text("이번에는 이 문장이 맞지 않았습니다", "this time the sentence does not hold")
+HOLDS = Text("실험으로 확인했습니다", "confirmed")
+DOES_NOT_HOLD = Text("이번에는 확인하지 못했습니다", "not confirmed this time")
+DETAILS = Text("더 자세히", "more detail")
 # SIGTSTP (Ctrl-Z) also ends a drill: a paused one would leave the board broken, and measure its own pause.
 ENDING = (signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
 
@@ -76,6 +77,8 @@ def _list(terminal: Terminal, language: str) -> None:
 
 
 def _ask(terminal: Terminal, definition: Definition, language: str) -> None:
+    if definition.background is not None:
+        terminal.say(f"{definition.background.of(language)}\n")
     terminal.say(definition.question.of(language))
     for number, answer in enumerate(definition.answers, start=1):
         terminal.say(f"  {number}. {answer.of(language)}")
@@ -97,6 +100,8 @@ def _explain(terminal: Terminal, definition: Definition, outcome: Outcome, langu
             terminal.say(f"{verdict.of(language)}: {lesson.sentence.of(language)}")
     explanation = definition.why if outcome.holds else definition.otherwise  # `holds`: the result confirms the lesson.
     terminal.say((single or explanation).of(language))
+    if single is None and outcome.holds and definition.details is not None:  # The details continue `why`.
+        terminal.say(f"\n{DETAILS.of(language)}: {definition.details.of(language)}")
     for line in cleaning_up(outcome.facts, language):  # How many posts the drill's cleanup has deleted, and left.
         terminal.say(f"\n{line}")
 

@@ -9,22 +9,26 @@ from board_lessons.steps import LESSONS
 from board_lessons.text import LANGUAGES, Text
 
 FILES = {"ko": "README.ko.md", "en": "README.md"}  # File names as in the rest of the repository: English without a suffix.
-TITLE = Text("열아홉 문장으로 배우는 Kafka", "Kafka in nineteen sentences")
+TITLE = Text("Kafka 강의", "Kafka lessons")
 OTHER_LANGUAGE = Text("[English](README.md)", "[한국어](README.ko.md)")
 INTRODUCTION = Text(
-    "Kafka를 공부하며 적은 문장 열아홉 개입니다. 문장마다 먼저 답을 예상하고, 진짜 클러스터에서 눌러 보고, 왜 그런지 읽습니다. "
-    "`./board up`으로 보드를 켠 다음 <http://127.0.0.1:8000/learn>을 여세요. 여기 적힌 훈련은 터미널에서도 할 수 있습니다.",
-    "Each of the nineteen lessons tests one statement on Kafka. For each, predict an answer, press a button that does it to "
-    "the real cluster, and read why. Start the board with `./board up` and open <http://127.0.0.1:8000/learn>. A shell can run "
-    "the same drills.",
+    "Kafka의 동작을 하나씩 실험해 보는 강의 열아홉 개입니다. 강의마다 결과를 예상하고, 실제 클러스터에서 실험(훈련)을 실행한 "
+    "뒤, 이유를 읽습니다. `./board up`이나 `docker compose up --build --wait`로 게시판을 켠 다음 "
+    "<http://127.0.0.1:8000/learn>을 여세요. 터미널에서는 `./board drill NAME`으로, Compose에서는 `docker compose run --rm "
+    "board drill NAME`으로 같은 훈련을 실행합니다.",
+    "Each of these nineteen lessons tests one thing that Kafka does. You predict the result, run an experiment (a drill) on the "
+    "real cluster, and read why it happened. Start the board with `./board up` or `docker compose up --build --wait`, and open "
+    "<http://127.0.0.1:8000/learn>. In a terminal, the same drill is `./board drill NAME`, or under Compose `docker compose run "
+    "--rm board drill NAME`.",
 )
 GENERATED = "<!-- Made from libs/lessons by `.venv/bin/python -m board_lessons`; change the texts there. -->"
-ANSWER = Text("답과 까닭", "Answer and reason")
-PROMISED = Text("나와야 할 답:", "Expected:")
+ANSWER = Text("답과 이유", "Answer and explanation")
+DETAILS = Text("더 자세히", "More detail")
+PROMISED = Text("예상되는 결과:", "Expected result:")
 NOT_PROMISED = Text("정해진 답이 없습니다. 컴퓨터마다 다릅니다.", "There is no fixed answer: it depends on the machine.")
-OTHERWISE = Text("다르게 나왔다면:", "If it was different:")
+OTHERWISE = Text("다르게 나왔다면:", "If your result differs:")
 SINGLE = Text("`--replicas 1`로 해 보면:", "The same with `--replicas 1`:")
-CODE = Text("코드로 보기:", "In our code:")
+CODE = Text("코드로 보기:", "In the source code:")
 TOOLS = Text("Kafka 도구로 해 보기(4.2 이상):", "The same with Kafka's own tools (4.2 or newer):")
 OTHERS = Text("다른 훈련", "Other drills")
 
@@ -32,7 +36,7 @@ OTHERS = Text("다른 훈련", "Other drills")
 def render(language: str) -> str:
     lessons, others = list[str](), list[str]()
     for lesson in LESSONS:
-        lessons += _section(f"## {lesson.number}. {lesson.sentence.of(language)}", lesson.drill, language)
+        lessons += _section(f"## {lesson.number}. {DRILLS[lesson.drill].title.of(language)}", lesson.drill, language)
     for name, drill in DRILLS.items():
         if all(lesson.drill != name for lesson in LESSONS):
             others += _section(f"### {drill.title.of(language)}", name, language)
@@ -41,15 +45,20 @@ def render(language: str) -> str:
 
 
 def _section(title: str, name: str, language: str) -> Iterable[str]:
-    """Yield the paragraphs about one drill. The answer is folded, so that the reader can predict it."""
+    """Yield the paragraphs about one drill. The answer and the lesson's statement are folded, so the reader can predict."""
     drill = DRILLS[name]
     yield title
+    if drill.background is not None:
+        yield drill.background.of(language)
     yield drill.question.of(language)
     yield "\n".join(f"- {answer.of(language)}" for answer in drill.answers)
     yield f"```sh\n./board drill {name}\n```"
     yield f"<details><summary>{ANSWER.of(language)}</summary>"
     yield _promise(drill, language)
+    yield from (f"> {lesson.sentence.of(language)}" for lesson in LESSONS if lesson.drill == name)
     yield drill.why.of(language)
+    if drill.details is not None:
+        yield from (f"<details><summary>{DETAILS.of(language)}</summary>", drill.details.of(language), "</details>")
     yield f"{OTHERWISE.of(language)} {drill.otherwise.of(language)}"
     if drill.single is not None:  # the explanation for a run with replication factor 1
         yield f"{SINGLE.of(language)} {drill.single.of(language)}"

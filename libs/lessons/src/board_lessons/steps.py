@@ -10,7 +10,7 @@ _SENTENCES = {
     ),
     "one-comment": Text(
         "토픽(Topic)은 이벤트를 종류별로 나누는 논리적인 단위다.",
-        "A topic is the logical unit that groups events of one kind.",
+        "A topic is the logical unit that collects events of one kind.",
     ),
     "six-posts": Text(
         "토픽은 여러 파티션(Partition)으로 나뉘어 분산 저장되고, 프로듀서는 파티션 단위로 데이터를 생산한다.",
@@ -22,7 +22,7 @@ _SENTENCES = {
     ),
     "popular-stops": Text(
         "브로커(Broker)는 프로듀서와 컨슈머 사이의 중개자다.",
-        "A broker stands between producers and consumers.",
+        "A broker is the intermediary between producers and consumers.",
     ),
     "one-address": Text(
         "여러 브로커가 하나의 시스템처럼 동작하고, 파티션은 여러 브로커에 나뉘어 있다.",
@@ -54,7 +54,7 @@ _SENTENCES = {
     ),
     "acks": Text(
         "acks는 복제본이 몇 개나 데이터를 받아야 쓰기가 성공한 것으로 볼지 정한다.",
-        "acks says how many replicas must have a record before its write counts as successful.",
+        "acks sets how many replicas must have a record before its write counts as successful.",
     ),
     "no-majority": Text(
         "동기화된 복제본이 min.insync.replicas보다 적으면, acks=all인 쓰기는 성공하지 않는다.",
@@ -62,7 +62,7 @@ _SENTENCES = {
     ),
     "controller-dies": Text(
         "KRaft에서는 컨트롤러들이 Raft로 합의해 클러스터의 상태를 관리한다.",
-        "In KRaft, controllers agree on the state of the cluster by Raft.",
+        "In KRaft, the controllers use Raft to agree on the state of the cluster.",
     ),
     "busy-and-broken": Text(
         "Kafka는 고성능, 확장성, 내구성, 가용성을 함께 갖춘 시스템이다.",
@@ -73,12 +73,12 @@ _SENTENCES = {
         "A consumer with read_committed reads all records of a transaction, or none of them.",
     ),
     "task-is-interrupted": Text(
-        "공유 그룹(Share Group)에서는 컨슈머가 확인하지 못하고 죽은 레코드가 다른 컨슈머에게 다시 전달된다.",
-        "In a share group, a record whose consumer dies before it acknowledges is delivered to another one.",
+        "공유 그룹(Share Group)에서는 컨슈머가 레코드를 확인하기 전에 죽으면 그 레코드가 다른 컨슈머에게 다시 전달된다.",
+        "In a share group, if a consumer dies before it acknowledges a record, another consumer gets that record.",
     ),
     "new-broker": Text(
         "새 브로커는 파티션을 재할당(Reassignment)해야 기존 토픽의 부하를 나누어 맡는다.",
-        "A new broker takes its share of the existing topics only when partitions are reassigned.",
+        "A new broker takes over load from existing topics only when partitions are reassigned.",
     ),
 }
 

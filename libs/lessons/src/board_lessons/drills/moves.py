@@ -6,7 +6,7 @@ from board_lessons.text import PROGRAM, Text
 ANSWERS = (
     Text("게시판을 멈춰야 한다", "The board has to stop"),
     Text("먼저 데이터를 복사해야 한다", "The data has to be copied first"),
-    Text("같은 파일 위에서 그대로 이어진다", "It continues on the same files"),
+    Text("같은 파일로 그대로 이어서 실행하면 된다", "Nothing else: the new brokers use the same files"),
 )
 CHECK = PROGRAM + " broker migrate check --bootstrap-server {brokers}"
 
@@ -17,7 +17,7 @@ DRILLS = (
         title=Text("Apache Kafka로 옮기기", "Moving to Apache Kafka"),
         question=Text(
             "사람들이 글을 쓰는 동안 브로커를 하나씩 Apache Kafka로 바꾸려고 합니다. 무엇이 필요할까요?",
-            "While people post, the brokers are to become Apache Kafka, one by one. What does it take?",
+            "While people are posting, you replace the brokers with Apache Kafka, one by one. What does that take?",
         ),
         answers=ANSWERS,
         claim=2,
@@ -32,7 +32,7 @@ DRILLS = (
         otherwise=Text(
             "옮기는 동안 글이 거절되었거나, 옮기기가 끝나지 않았습니다. 게시판은 옮기던 브로커를 원래대로 되돌립니다. 다시 "
             "누르면 멈춘 곳에서 이어집니다.",
-            "Posts were refused, or the move did not end. The broker that was being moved starts again as it was. Press again "
+            "Posts were refused, or the move did not finish. The broker that was being moved starts again as it was. Press again "
             "to continue from there.",
         ),
         code="cli/src/board_cli/deployment/apache_kafka.py:ApacheKafka.command",
@@ -43,8 +43,8 @@ DRILLS = (
         name="move-back",
         title=Text("Apache Kafka에서 돌아오기", "Coming back from Apache Kafka"),
         question=Text(
-            "Apache Kafka가 된 브로커를 글쓰기를 멈추지 않고 원래의 브로커로 되돌리려고 합니다. 무엇이 필요할까요?",
-            "The brokers are Apache Kafka, and are to become this project's again while people post. What does it take?",
+            "Apache Kafka로 바꾼 브로커를 글쓰기를 멈추지 않고 원래의 브로커로 되돌리려고 합니다. 무엇이 필요할까요?",
+            "While people are posting, you replace Apache Kafka with this project's brokers again. What does that take?",
         ),
         answers=ANSWERS,
         claim=2,
@@ -58,8 +58,8 @@ DRILLS = (
         otherwise=Text(
             "돌아오는 동안 글이 거절되었거나, 되돌리기가 끝나지 않았습니다. Apache Kafka에서 새 기능을 켰다면 먼저 꺼야 "
             "합니다. 무엇을 꺼야 하는지는 점검 명령이 알려 줍니다.",
-            "Posts were refused, or the move did not end. Newer features that were turned on in Apache Kafka have to be turned "
-            "off first; the check names them.",
+            "Posts were refused, or the move did not finish. Newer features that were turned on in Apache Kafka have to be "
+            "turned off first; the check names them.",
         ),
         code="cli/src/board_cli/deployment/apache_kafka.py:ApacheKafka.save",
         kafka=(f"{CHECK} --back",),

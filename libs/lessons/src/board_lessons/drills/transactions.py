@@ -20,6 +20,13 @@ DRILLS = (
     Drill(
         name="worker-dies",
         title=Text("트랜잭션 도중에 워커가 죽으면", "A worker dies in a transaction"),
+        background=Text(
+            "Kafka의 트랜잭션은 여러 번의 쓰기를 하나로 묶고, 커밋(확정)이나 중단(취소)으로 끝납니다. 컨슈머는 isolation.level "
+            "설정으로 read_uncommitted나 read_committed 모드를 고릅니다. 여기서 워커는 주문을 토픽에 쓰는 프로그램입니다.",
+            "A Kafka transaction groups several writes, and ends when it is committed or aborted. With the setting "
+            "isolation.level, a consumer chooses the mode read_uncommitted or read_committed. The worker here is a program that "
+            "writes orders to a topic.",
+        ),
         question=Text(
             "워커가 트랜잭션으로 주문 A, B, C를 쓰고, 커밋하기 전에 죽습니다. 새 워커가 같은 주문을 다시 쓰고 커밋합니다. "
             "isolation.level=read_committed인 컨슈머는 주문을 몇 개 읽을까요?",
@@ -32,17 +39,25 @@ DRILLS = (
             Text("하나도 못 읽는다: 죽은 워커를 계속 기다린다", "None: it keeps waiting for the dead worker"),
         ),
         claim=1,
-        button=Text("트랜잭션 도중에 워커 끄기", "Kill a worker in its transaction"),
+        button=Text("트랜잭션 도중에 워커 강제 종료", "Kill a worker during its transaction"),
         seconds=20,
         why=Text(
-            "트랜잭션이 열려 있는 동안 마지막 안정 오프셋(LSO)은 그 첫 레코드에 머물고, read_committed는 그 뒤에 트랜잭션 없이 "
-            "쓴 레코드 x도 읽지 못합니다. 같은 transactional.id로 새 워커가 시작하자 코디네이터가 중단 마커를 썼고 LSO가 "
-            "움직였는데, 새 워커가 없었다면 transaction.timeout.ms가 지난 뒤에 그렇게 됩니다. 중단된 레코드는 로그에 남아 "
-            "read_uncommitted는 주문을 두 번씩 읽고, read_committed는 건너뜁니다.",
-            "While the transaction was open, the last stable offset (LSO) stayed at its first record, and read_committed did not "
-            "even get x, which was written later without a transaction. When a new worker began with the same transactional.id, "
-            "the coordinator wrote an abort marker and the LSO moved, as it does without one after transaction.timeout.ms. "
-            "Aborted records stay in the log: read_uncommitted reads each order twice, and read_committed skips them.",
+            "새 워커가 시작하자 죽은 워커의 트랜잭션이 중단되었습니다. 중단된 레코드는 로그에 남지만 read_committed는 "
+            "건너뛰므로, 주문을 한 번씩만 읽었습니다. 트랜잭션이 열려 있는 동안에는 그 첫 레코드, 곧 마지막 안정 "
+            "오프셋(LSO)에서 기다렸습니다.",
+            "When the new worker started, the dead worker's transaction was aborted. Aborted records stay in the log, but "
+            "read_committed skips them, so it read each order once. While the transaction was open, it waited at its first "
+            "record, the last stable offset (LSO).",
+        ),
+        details=Text(
+            "LSO 뒤에 있는 레코드는 트랜잭션 없이 쓴 x라도 기다려야 합니다. 브로커는 transactional.id가 같은 것을 보고 새 "
+            "워커가 이전 워커를 대신한다는 것을 압니다. 그러면 중단을 표시하는 레코드(마커)를 쓰고, LSO가 다시 움직입니다. 새 "
+            "워커가 없으면 transaction.timeout.ms가 지난 뒤에 중단됩니다. read_uncommitted는 기다리지도 건너뛰지도 않아서 "
+            "주문을 두 번씩 읽습니다.",
+            "Every record after the LSO has to wait, even x, which was written without a transaction. The broker recognizes the "
+            "new worker as the old one's successor by its transactional.id. It then writes a record that marks the abort, and "
+            "the LSO moves on. Without a new worker, the transaction is aborted after transaction.timeout.ms. read_uncommitted "
+            "neither waits nor skips, so it reads each order twice.",
         ),
         otherwise=Text(
             "read_committed가 중단된 레코드나 열린 트랜잭션의 레코드를 읽었거나, LSO가 머물러야 할 곳에 있지 않았습니다. "
