@@ -38,6 +38,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
         ill: str = "",
         health: str = "not ready: the relay waits",
         silent: bool = False,
+        hangs: bool = False,
         findings: tuple[Finding, ...] = (),
     ) -> int:
         layout = Layout(tmp_path)
@@ -53,6 +54,8 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
 
         monkeypatch.setattr(status, "group_positions", rows)
         monkeypatch.setattr(status, "find_problems", lambda urls: list(findings) if len(urls) == 3 else [])
+        no_answer = [Finding("broker 2 does not answer", is_fault=True)] if hangs else []
+        monkeypatch.setattr(status, "silent_nodes", lambda servers, needs_quorum: no_answer)
         monkeypatch.setattr(status, "_comparison", lambda url: f"compared at {url}")
         return status.run(argparse.Namespace(data=tmp_path))
 
@@ -89,6 +92,7 @@ def test_interrupted_republish_is_reported(run: Callable[..., int], tmp_path: Pa
         ({"states": {"valkey": "restarting"}}, "restarting"),
         ({"ill": "comment worker"}, "not ready: the relay waits"),
         ({"findings": (Finding("broker-1 leads 2 partitions that lack an in-sync replica", is_fault=True),)}, "lack an in-sync"),
+        ({"hangs": True}, "broker 2 does not answer"),
         ({"silent": True}, "groups: the broker at 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094 does not answer"),
     ],
 )
@@ -110,6 +114,15 @@ def test_unreachable_or_starting_process_is_not_healthy() -> None:
     spec = next(spec for spec in Layout(Path("/data"), 1024).processes() if spec.name == "article")
     assert status._health(ProcessState("article", "ready", 1), spec) == "no answer (ConnectionError)"
     assert status._health(ProcessState("article", "starting", 1), spec) == "starting"
+
+
+def test_broker_that_does_not_answer_is_not_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
+    def hang(url: str, seconds: float) -> None:
+        raise status.requests.ReadTimeout
+
+    monkeypatch.setattr(status, "probe", hang)
+    spec = next(spec for spec in Layout(Path("/data")).processes() if spec.name == "broker-1")
+    assert status._health(ProcessState("broker-1", "ready", 1), spec) == "no answer (ReadTimeout)"
 
 
 REPORT = {"began": "2026-03-01T12:00:00.000Z", "compared": 15, "repaired": 1, "complete": True, "problem": None}

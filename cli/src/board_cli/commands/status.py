@@ -10,6 +10,7 @@ import contextlib
 import requests
 
 from board_cli.clients.broker_metrics import find_problems
+from board_cli.clients.cluster_health import silent_nodes
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.deployment import containers, lock, memory
 from board_cli.deployment.layout import Layout, ProcessSpec
@@ -52,6 +53,7 @@ def run(arguments: argparse.Namespace) -> int:
             terminal.say(f"{service.name} and its origins: {_comparison(layout.url(service))}")
     ready_names = [process.name for process in state.processes if process.status == "ready"]
     findings = find_problems({name: url for name in ready_names if (url := specs[name].metrics_url) is not None})
+    findings += silent_nodes(layout.bootstrap_servers, needs_quorum=not layout.external_broker)
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not any(finding.is_fault for finding in findings)
@@ -118,7 +120,8 @@ def _mail_problem(layout: Layout) -> str | None:
 def _health(process: ProcessState, spec: ProcessSpec) -> str:
     if process.status != "ready":
         return process.status
-    return "ok" if spec.ready_url is None else _readiness(spec.ready_url)
+    url = spec.ready_url or spec.metrics_url  # A broker that hangs is still "ready" to the supervisor.
+    return "ok" if url is None else _readiness(url)
 
 
 def _readiness(url: str) -> str:
