@@ -31,7 +31,7 @@ SHIFTS = """new PerformanceObserver((list) => {
 }).observe({ type: "layout-shift", buffered: true })"""
 
 
-def tile(page: Page, broker: int, row: str = "article-topic·0") -> Locator:
+def tile(page: Page, broker: int, row: str = "article-topic-0") -> Locator:
     return page.locator(f'[data-key="{row}"] td').nth(broker - 1).locator(".tile")
 
 
@@ -53,7 +53,7 @@ def test_map_shows_the_new_leader_after_a_kill_without_layout_shifts(visitor: Ne
     happened = page.locator(".happened li" + "".join(f':not([data-key="{key}"])' for key in earlier))
     board.kill(board.layout.broker_name(before))
     expect(tile(page, before)).not_to_have_class(re.compile("leader"))
-    expect(page.locator('[data-key="article-topic·0"] .leader')).to_have_count(1)
+    expect(page.locator('[data-key="article-topic-0"] .leader')).to_have_count(1)
     expect(happened.filter(has_text=f"브로커 {before} 꺼짐")).to_have_count(1)  # "Broker N down"
     expect(happened.filter(has_text=re.compile(f"리더 {before} → ")).first).to_be_visible()  # "Leader N → "
     expect(happened.filter(has_text=f"브로커 {before} 켜짐")).to_have_count(1)  # "Broker N up"
@@ -70,7 +70,7 @@ def test_map_can_be_paused_and_stepped_back_in_time(visitor: NewVisitor) -> None
     moment = page.locator("#moment")
     expect(moment).to_have_text("지금")
     page.keyboard.press("p")
-    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d KST에 멈춤"))  # "Paused at ..."
+    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d KST에 화면 일시 정지"))  # "Updates paused at ..."
     page.keyboard.press("p")
     expect(moment).to_have_text("지금")
     page.keyboard.press(",")  # "," steps back in time, and "." forward.

@@ -88,7 +88,7 @@ def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor,
     expect(user.page.get_by_role("heading", name=title, level=1)).to_be_visible()
     user.page.get_by_role("link", name="콘솔에서 보기").click()
     user.page.wait_for_url("**/console/journey/**")
-    groups = user.page.locator(".journey .done", has_text="읽었습니다")  # "has read it"
+    groups = user.page.locator(".journey .done", has_text="읽음")  # "Consumed"
     wait_until(lambda: bool(user.page.reload()) and groups.count() == len(GROUPS), "every group")
 
 

@@ -4,7 +4,7 @@ A lesson explains one sentence about Kafka: the visitor predicts an outcome, and
 cluster. `visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns
 JavaScript off. Its `press(label)` clicks a button.
 
-Korean labels: 메뉴 (menu), 배우기 (learn), 먼저 가입하기 (sign up first), 닉네임 (user name), 비밀번호 (password),
+Korean labels: 메뉴 (menu), Kafka 강의 (Kafka lessons), 먼저 가입하기 (sign up first), 닉네임 (user name), 비밀번호 (password),
 가입 (sign up), 글 하나 쓰기 (write one post).
 """
 
@@ -26,7 +26,7 @@ RUN_MS = 120_000
 def test_lesson_takes_a_prediction_runs_the_drill_and_explains_the_result(visitor: NewVisitor, script: bool) -> None:
     user = visitor(script=script, width=360)
     user.open("/").get_by_role("button", name="메뉴").click()
-    user.page.get_by_role("link", name="배우기").click()
+    user.page.get_by_role("link", name="Kafka 강의", exact=True).click()
     user.page.get_by_role("link", name=re.compile(SENTENCE)).click()
     sign_up = user.page.get_by_role("button", name="먼저 가입하기")
     if script:
@@ -47,7 +47,7 @@ def test_lesson_takes_a_prediction_runs_the_drill_and_explains_the_result(visito
     for column in ("끝 오프셋", "popular", "read-view"):  # "End offset", and two consumer groups
         expect(user.page.get_by_role("columnheader", name=column)).to_be_in_viewport()
     expect(user.page.locator("#run [role=status]")).to_be_in_viewport()
-    expect(user.page.get_by_text("이벤트는 article-topic으로 나갑니다")).to_be_visible()  # "The event goes to article-topic"
+    expect(user.page.get_by_text("popular가 그것을 읽었습니다")).to_be_visible()  # "popular read it"
     user.page.get_by_text("Kafka 도구로 해 보기").click()  # "Try it with Kafka's tools"
     expect(user.page.get_by_text("kafka-console-consumer.sh")).to_be_visible()
     user.open("/learn")

@@ -194,7 +194,9 @@ def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path:
         assert board.must("purge", "--job").startswith("nothing was deleted")
         records = reading.records(board.bootstrap_servers, cluster.ranges(board.bootstrap_servers, TOPICS))
         assert "article.updated" in {json.loads(record.value() or b"")["type"] for record in records}
-        assert "a purge has cut" in requests.get(f"{board.urls['web']}/console/journey/{kept}", headers=ENGLISH, timeout=30).text
+        assert (
+            "a purge has since" in requests.get(f"{board.urls['web']}/console/journey/{kept}", headers=ENGLISH, timeout=30).text
+        )
         assert KEPT in "".join(board.page(f"/console/topics/article-topic/{number}?offset=0") for number in range(3))
 
         rebuild(board, "read-view")

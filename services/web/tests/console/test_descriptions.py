@@ -22,20 +22,20 @@ from tinykraft_cluster.changes import (
     MemberLeft,
     PartitionCreated,
 )
-from tinykraft_cluster.values import Broker, Cluster, Member, Partition
+from tinykraft_cluster.values import Broker, Cluster, Member, Partition, Quorum
 
 
 @pytest.mark.parametrize(
     ("change", "count", "korean", "english"),
     [
         (BrokerStopped(2), 1, "브로커 2 꺼짐", "Broker 2 is down"),
-        (BrokerStopped(2, hangs=True), 1, "브로커 2 응답 없음", "Broker 2 does not answer"),
+        (BrokerStopped(2, hangs=True), 1, "브로커 2 응답 없음", "Broker 2 is not responding"),
         # Topic, partition, old and new leader, old and new epoch.
-        (LeaderChanged("orders", 1, 2, 3, 5, 6), 1, "orders·1 리더 2 → 3, 에포크 5 → 6", "orders·1 leader 2 → 3, epoch 5 → 6"),
+        (LeaderChanged("orders", 1, 2, 3, 5, 6), 1, "orders-1 리더 2 → 3, 에포크 5 → 6", "orders-1 leader 2 → 3, epoch 5 → 6"),
         (LeaderChanged("orders", 1, 0, None, 5, 6), 9, "리더 0 → – (파티션 9개)", "leader 0 → – (9 partitions)"),
         # Topic, partition, the brokers that left, and those that joined.
         (IsrChanged("orders", 1, (2,), ()), 6, "ISR에서 빠짐: 2 (파티션 6개)", "left the ISR: 2 (6 partitions)"),
-        (PartitionCreated("orders", 0), 3, "생김: orders (파티션 3개)", "new: orders (3 partitions)"),
+        (PartitionCreated("orders", 0), 3, "생성됨: orders (파티션 3개)", "created: orders (3 partitions)"),
         (MemberLeft("readers", Member("1", "x", "/")), 2, "readers: 컨슈머 2개 나감", "readers: consumers left: 2"),
     ],
 )
@@ -75,12 +75,12 @@ def test_status_line_names_the_down_broker_and_how_fast_leaders_moved() -> None:
             broker_id: Broker(broker_id, "localhost", broker_id, fenced=False, answers=broker_id in alive) for broker_id in (1, 2)
         }
         # Topic, index, leader, leader epoch, replicas, ISR.
-        partitions = {("orders", index): Partition("orders", index, leader, leader or 1, (1, 2), alive) for index in range(4)}
-        return Cluster("id", brokers, None, partitions)
+        partitions = [Partition("orders", index, leader, leader or 1, (1, 2), alive, log_end=7) for index in range(4)]
+        return Cluster("id", brokers, Quorum(2, 1, ()), {("orders", partition.index): partition for partition in partitions})
 
     snapshot = next_snapshot(None, 1000, cluster(1, (1, 2)))
     with override("en"):
-        assert trouble(next_snapshot(None, 1000, None)) == "No broker has answered yet."
+        assert trouble(next_snapshot(None, 1000, None)) == "No broker has responded yet."
         assert trouble(snapshot) == ""
         snapshot = next_snapshot(snapshot, 1100, cluster(1, (2,)))
         assert trouble(snapshot) == "Broker 1 is down."
@@ -88,9 +88,7 @@ def test_status_line_names_the_down_broker_and_how_fast_leaders_moved() -> None:
         assert trouble(snapshot) == "Broker 1 is down. 4 partitions have no leader."
         snapshot = next_snapshot(snapshot, 1400, cluster(2, (2,)))
         assert trouble(snapshot) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
-        assert (
-            trouble(next_snapshot(snapshot, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
-        )
+        assert trouble(next_snapshot(snapshot, 1500, None)) == "No broker is responding. This is the cluster as of 09:00:01 KST."
 
 
 @pytest.mark.parametrize(

@@ -99,7 +99,9 @@ def test_groups_are_kept_while_their_coordinator_is_unavailable() -> None:
     """`groups_complete=False` means that a coordinator did not respond. Only a complete answer removes a group."""
     before = next_snapshot(None, 1000, cluster(lag=3))
     without_coordinator = next_snapshot(before, 1500, replace(cluster(), groups={}, groups_complete=False))
-    assert (without_coordinator.cluster.groups, without_coordinator.lags) == (before.cluster.groups, before.lags)
+    # The group keeps its committed offset and its lag history, but its present lag is unknown.
+    (position,) = without_coordinator.cluster.groups["readers"].positions
+    assert (position.committed, position.lag, without_coordinator.lags) == (7, None, before.lags)
     assert next_snapshot(without_coordinator, 2000, replace(cluster(), groups={})).cluster.groups == {}
 
 
@@ -130,6 +132,15 @@ def test_lag_history_keeps_the_maximum_of_each_interval() -> None:
         snapshot = next_snapshot(snapshot, at_ms, cluster(lag=lag))
     assert snapshot.lags == {"readers": (7, 3, None, None, 4)}  # None is an interval without a sample.
     assert len(next_snapshot(snapshot, interval_ms * 10_000, cluster()).lags["readers"]) == LAGS_MAX
+
+
+def test_lag_history_has_a_gap_while_no_broker_or_no_leader_responds() -> None:
+    interval_ms = LAG_SECONDS * 1000
+    leaderless = replace(
+        cluster(), groups={"readers": Group("readers", "Stable", 1, (), (Position("readers", "a", 0, 7, None),))}
+    )
+    snapshot = next_snapshot(next_snapshot(None, interval_ms, cluster()), 2 * interval_ms, None)
+    assert next_snapshot(snapshot, 3 * interval_ms, leaderless).lags == {"readers": (0, None, None)}
 
 
 def test_group_keeps_its_lag_history_while_its_coordinator_moves() -> None:

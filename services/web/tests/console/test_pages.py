@@ -17,7 +17,7 @@ controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
 A dead letter is a record that a consumer group could not process, and has copied to its topic `<topic>.<group>.dlt`. Staff replay
 or drop it, and a `Decision` row records that. `services.replayed` lists the replay requests, and `services.down` names the
 services that fail. `snapshots.shown(request)` returns the snapshot for a page, and `snapshots.past(time in ms)` an earlier one.
-Pages write a partition as "topic·0", and an offset as "@12".
+Pages write a partition as "topic-0".
 """
 
 import gzip
@@ -152,7 +152,7 @@ def test_group_page_shows_its_lag(log: Any, guest: Visitor) -> None:
     page = guest.get("/console/groups/behind")
     # The columns are partition, committed offset, end and lag.
     # Korean: "no consumer is reading now"
-    assert f"user-topic·0 {end - 1} {end} 1" in page.text and "지금은 읽는 컨슈머가 없습니다" in page.text
+    assert f"user-topic-0 {end - 1} {end} 1" in page.text and "지금은 읽는 컨슈머가 없습니다" in page.text
     assert "behind" in guest.get("/console/groups").text
 
 
@@ -178,9 +178,9 @@ def test_groups_have_their_type_and_epoch(log: Any, override_cluster: Override, 
     list_text = guest.get("/console/groups").text
     assert "newer consumer 1234 Reconciling 1" in list_text and "shared share 7 Stable 1 – – –" in list_text
     consumer_text, share_text = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
-    # Korean: "group type", "epoch", "without stopping"
-    assert "그룹 유형 consumer · 에포크 1234" in consumer_text and "멈추지 않고" in consumer_text
-    assert "그룹 유형 share · 에포크 7" in share_text and "worker-1 /127.0.0.1 user-topic·0" in share_text
+    # Korean: "group type", "epoch", "without interruption"
+    assert "그룹 유형 consumer · 에포크 1234" in consumer_text and "중단 없이" in consumer_text
+    assert "그룹 유형 share · 에포크 7" in share_text and "worker-1 /127.0.0.1 user-topic-0" in share_text
 
 
 def test_group_is_503_while_its_coordinator_moves(log: Any, override_cluster: Override, guest: Visitor) -> None:
@@ -197,7 +197,7 @@ def test_quorum_page_names_the_leader(log: Any, guest: Visitor) -> None:
 def test_quorum_page_says_when_the_leader_is_unknown(log: Any, override_cluster: Override, guest: Visitor) -> None:
     override_cluster(quorum=None)
     # Korean: "the leading controller is unknown now"
-    assert "지금은 어느 컨트롤러가 리더인지 알 수 없습니다" in guest.get("/console/quorum").text
+    assert "응답하는 활성 컨트롤러가 없습니다" in guest.get("/console/quorum").text
 
 
 @pytest.mark.full
@@ -214,7 +214,7 @@ def test_journey_shows_when_a_group_read_the_post(
     # The two snapshots are 1 ms apart, so the search must be that precise.
     monkeypatch.setattr(journey_pages, "PRECISION_MS", 1)
     path = f"/console/journey/{article['id']}"
-    time_markup = "<b>a-reader</b> <time"
+    time_markup = "<b>a-reader 그룹</b> <time"
     # If even the oldest snapshot has the commit, the time is unknown.
     monkeypatch.setattr(snapshots, "past", lambda at_ms: after_commit)
     assert time_markup not in guest.get(path).html
@@ -241,21 +241,21 @@ def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any,
     unread_page = guest.get(path)
     log.commit("a-reader", "article-topic", offset + 1)
     read_page = guest.get(path)
-    assert f"article-topic·0 @{offset}" in unread_page.text and "다시 돌아오면" not in read_page.text  # Korean: "when it returns"
-    # Korean: "the group has no consumer", "has read it"
-    assert "그룹에는 읽는 컨슈머가 없습니다" in unread_page.text and "읽었습니다" not in unread_page.text
-    assert "읽었습니다" in read_page.text
-    assert f"@{offset}" not in unsent_page.text
+    assert f"article-topic-0, 오프셋 {offset}" in unread_page.text and "컨슈머가 시작되면" not in read_page.text
+    # Korean: "offset", "when a consumer starts", "the group has no consumer", "consumed"
+    assert "그룹에는 읽는 컨슈머가 없습니다" in unread_page.text and "읽음" not in unread_page.text
+    assert "읽음" in read_page.text
+    assert f", 오프셋 {offset}" not in unsent_page.text
 
 
 @pytest.mark.parametrize(
     ("post_age", "event_age", "is_sent", "expected"),
     [
         # Ages are in hours. The texts mean "waits in the outbox until the broker acknowledges" and "not looked up in the log".
-        (1, 1, False, "브로커가 받았다고 답할 때까지 아웃박스에서 기다립니다"),
-        (1, 1, True, "로그에서 찾지 않았습니다"),
+        (1, 1, False, "브로커의 응답을 받을 때까지 아웃박스에서 기다립니다"),
+        (1, 1, True, "추적할 수 없습니다"),
         # The post is so old that its own event has left the outbox. The unsent event is a later one, such as a like.
-        (48, 0, False, "로그에서 찾지 않았습니다"),
+        (48, 0, False, "추적할 수 없습니다"),
     ],
     ids=["event unsent", "event sent", "only a later event unsent"],
 )
@@ -276,8 +276,8 @@ def test_journey_says_when_the_records_partition_has_no_leader(
     services.events = [{"created_at": format_time(now), "sent_at": format_time(now)}]
     override_cluster(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
     page = guest.get(f"/console/journey/{services.article(at=now, id=str(next(UNUSED_IDS)))['id']}")
-    # Korean: "readable once there is a leader", "not looked up"
-    assert "리더가 생기면 레코드를 읽을 수 있습니다" in page.text and "찾지 않았습니다" not in page.text
+    # Korean: "readable once there is a leader", "cannot be traced"
+    assert "리더가 생기면 레코드를 읽을 수 있습니다" in page.text and "추적할 수 없습니다" not in page.text
 
 
 def test_journey_at_an_earlier_time_reads_the_record_from_the_present_leader(
@@ -289,18 +289,18 @@ def test_journey_at_an_earlier_time_reads_the_record_from_the_present_leader(
     monkeypatch.setattr(snapshots, "past", lambda at_ms: present)
     override_cluster(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
     path = f"/console/journey/{article['id']}"
-    assert f"@{offset}" in guest.get(f"{path}?at=-1000").text
-    assert f"@{offset}" not in guest.get(path).text
+    assert f", 오프셋 {offset}" in guest.get(f"{path}?at=-1000").text
+    assert f", 오프셋 {offset}" not in guest.get(path).text
 
 
 def test_outbox_page_shows_unsent_events_and_unavailable_services(log: Any, guest: Visitor, services: BoardServices) -> None:
-    assert "이벤트를 모두 보냈습니다" in guest.get("/console/outbox").text  # Korean: "all events were sent"
+    assert "이벤트를 모두 발행했습니다" in guest.get("/console/outbox").text  # Korean: "all events were sent"
     services.unsent = 1204
     assert "1,204" in guest.get("/console/outbox").text
     services.down = {"comment"}
     page = guest.get("/console/outbox")
     # Korean: "this service does not respond", "all were sent"
-    assert "지금은 이 서비스가 응답하지 않습니다" in page.text and "모두 보냈습니다" not in page.text
+    assert "지금은 이 서비스가 응답하지 않습니다" in page.text and "모두 발행했습니다" not in page.text
 
 
 def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, guest: Visitor) -> None:
@@ -308,7 +308,7 @@ def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, 
     position_table.notice(position_table.standing(), Fault.LOST_LOG, "evidence")
     page = guest.get("/console/outbox").text
     # Korean: "does not match the database", "all were sent"
-    assert "데이터베이스와 맞지 않습니다: web." in page and "모두 보냈습니다" not in page
+    assert "데이터베이스와 맞지 않습니다: web." in page and "모두 발행했습니다" not in page
 
 
 @pytest.mark.full
@@ -344,7 +344,7 @@ def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(overri
         assert page.status == 200 and page.html.count('scope="row"') <= 100, path
         assert len(gzip.compress(page.html.encode())) <= 10_000, path
     # The last page was that of the group "all". It lists only the 100 partitions with the largest lag.
-    assert "large·999" in page.text and "large·899" not in page.text
+    assert "large-999" in page.text and "large-899" not in page.text
     assert guest.get("/console/groups?group=GROUP-1").html.count('scope="row"') == 10
 
 
@@ -565,6 +565,6 @@ def test_controllers_racks_and_moving_replicas_are_shown(override_cluster: Overr
     assert "컨트롤러: 1, 100 ★ (컨트롤러 전용), 101 ✕ (컨트롤러 전용)" in page.text  # Korean: "controller only", "controllers"
     # Korean: "1 partition is being reassigned"
     assert "&lt;zone-2&gt;" in page.html and "파티션 1개를 재할당하고 있습니다." in page.text
-    # Korean: "leader →", "leaving", "arriving"
-    assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "가는 중", "오는 중"]
+    # Korean: "leader →", "removing", "adding"
+    assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "제거 중", "추가 중"]
     assert guest.get("/console/quorum").text.count("컨트롤러 전용") == 2

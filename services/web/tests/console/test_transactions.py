@@ -29,7 +29,7 @@ def test_pages_follow_a_transaction_from_its_first_record_to_its_marker(log: Any
 
     page = guest.get(PAGE)
     # The columns are partition, LSO, end, and records held back.
-    assert f"{writer.transactional_id} Ongoing" in page.text and f"{TOPIC}·0 4 6 2" in page.text
+    assert f"{writer.transactional_id} Ongoing" in page.text and f"{TOPIC}-0 4 6 2" in page.text
     records = guest.get(f"/console/topics/{TOPIC}/0")
     shown = re.findall(r'<span class="outcome [^"]*">([^<]*)', records.html)
     # Korean: "open transaction", "abort marker", "aborted transaction", "commit marker", "committed transaction"
@@ -43,7 +43,7 @@ def test_pages_follow_a_transaction_from_its_first_record_to_its_marker(log: Any
     assert "마지막 안정 오프셋은" not in guest.get(f"/console/topics/{TOPIC}/0").text
     assert "LSO" not in guest.get(f"/console?topic={TOPIC}").text
     # Committed offset, end and lag: the last record is a marker, which is no lag.
-    assert f"{TOPIC}·0 6 7 0" in guest.get("/console/groups/a-reader").text
+    assert f"{TOPIC}-0 6 7 0" in guest.get("/console/groups/a-reader").text
     # The page explains that Kafka itself writes this topic.
     assert "Kafka가" in guest.get("/console/topics/__transaction_state").text
 
@@ -74,7 +74,7 @@ def test_only_the_oldest_of_many_transactions_are_listed(guest: Visitor, monkeyp
         ),
     )
     page = guest.get(PAGE)
-    assert "&lt;b&gt;old" in page.html and "Ongoing 12초 1분 1234 5 1 orders·0" in page.text  # Korean: "12 s, 1 min"
-    assert "orders·9" in page.text and "orders·10" not in page.text
+    assert "&lt;b&gt;old" in page.html and "Ongoing 12초 1분 1234 5 1 orders-0" in page.text  # Korean: "12 s, 1 min"
+    assert "orders-9" in page.text and "orders-10" not in page.text
     # Korean: "1 more transaction"
     assert "new Ongoing" in page.text and "later" not in page.text and "그 밖의 트랜잭션 1개" in page.text

@@ -14,7 +14,7 @@ with one replica.
 
 `control.fail(problem)` makes a run fail, and `control.offered` lists the drills that this site can run. The fixture `reading`
 sets who may read the site and each board (forum section). `./board` is the command-line tool, and "this board" means the whole
-site. In a page's text, "article -topic ·0" is the map's row for partition 0 of article-topic.
+site. In a page's text, "article -topic -0" is the map's row for partition 0 of article-topic.
 """
 
 import re
@@ -147,7 +147,11 @@ def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, co
     control.end(0, holds=False, taken=3)
     page = staff.get("/learn/12")
     # Korean: "not as you expected", "it stops for about 9 s", "the claim did not hold this time"
-    assert "예상과 달랐습니다" in page.text and "9초쯤 멈춘다" in page.text and "이번에는 문장대로 되지 않았습니다" in page.text
+    assert (
+        "예상과 달랐습니다" in page.text
+        and "9초쯤 멈춘다" in page.text
+        and "이번에는 강의의 설명대로 되지 않았습니다" in page.text
+    )
     assert LEADER_DIES.otherwise.ko in page.text and LEADER_DIES.why.ko not in page.text
     predict_and_start(staff, STOPS)
     control.end(None, holds=False)
@@ -172,7 +176,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
         assert "복제본이 하나인 토픽에서 · 저장 3개 · 최대 전달 지연 15.2초" in page.text
         assert "예상과" not in page.text  # Korean: "(not) as expected"
         # Korean: "the claim did not hold this time"
-        assert "이번에는 문장대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
+        assert "이번에는 강의의 설명대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text
         assert LEADER_DIES.otherwise.ko not in page.text
         assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text  # Korean: "as expected"
@@ -380,8 +384,8 @@ def test_under_compose_a_lesson_without_its_drill_shows_the_fault_as_a_command(
 def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> None:
     text = guest.get("/learn/12").text
     # Korean: "this page's commands create the topic"
-    assert "my-posts 토픽은 이 페이지의 명령으로 만듭니다" in text and "article -topic ·0" not in text
-    assert "article -topic ·0" in guest.get("/learn/15").text
+    assert "my-posts 토픽은 이 페이지의 명령으로 만듭니다" in text and "article -topic -0" not in text
+    assert "article -topic -0" in guest.get("/learn/15").text
 
 
 def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, settings: Any) -> None:
@@ -423,17 +427,17 @@ def test_result_is_also_shown_in_english(join: Any, control: ControlPort) -> Non
 
 def test_the_map_shows_the_topic_that_the_run_is_about(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    assert "article -topic ·0" in staff.get("/learn/12").text
+    assert "article -topic -0" in staff.get("/learn/12").text
     predict_and_start(staff, replicas="1")
     page = staff.get("/learn/12")
     # Korean: "the topic is created by the first run"
-    assert "playground-single 토픽은 처음 누를 때 만들어집니다" in page.text and "article -topic ·0" not in page.text
+    assert "playground-single 토픽은 처음 누를 때 만들어집니다" in page.text and "article -topic -0" not in page.text
 
 
 def test_map_is_hidden_from_visitors_who_may_not_read_the_console(guest: Any, control: ControlPort, settings: Any) -> None:
     settings.CONSOLE_IS_PUBLIC = False
     page = guest.get("/learn/12")
-    assert LEADER_DIES.question.ko in page.text and "article -topic ·0" not in page.text
+    assert LEADER_DIES.question.ko in page.text and "article -topic -0" not in page.text
 
 
 @pytest.mark.full

@@ -41,7 +41,7 @@ def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(g
     # The reply is nested in its parent's list item.
     assert re.search(rf'<li id="c{first["id"]}">.*<ol><li id="c\d+">.*답글.*</li></ol></details></li>', thread, re.DOTALL)
     # Korean: "topic, partition, offset", "this post's journey"
-    assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이 글의 경로" in page.text
+    assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이벤트 추적" in page.text
     # An event that is still in flight has no offset yet, but it has a journey page.
     services.now.asked_for.add(article["id"])
     page = guest.get(f"/a/{article['id']}")
@@ -49,7 +49,7 @@ def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(g
     services.now.asked_for.clear()
     guest.post("/preferences", form_at="/", events="off")
     page = guest.get(f"/a/{article['id']}")
-    assert "article-topic" not in page.text and "이 글의 경로" not in page.text
+    assert "article-topic" not in page.text and "이벤트 추적" not in page.text
 
 
 def test_a_long_page_is_compressed_with_padding_and_revalidated(guest, services):

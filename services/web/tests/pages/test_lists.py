@@ -35,7 +35,7 @@ def test_home_shows_popular_and_new_posts_of_all_boards(guest: Any, services: Bo
 
 
 def test_home_leads_to_the_lessons(guest: Any) -> None:
-    assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)  # "in nineteen sentences"
+    assert re.search(' href="/learn">[^<]*강의부터 시작해', guest.get("/").html)  # "start with the lessons"
 
 
 def test_posts_of_drills_are_only_on_their_own_board(guest: Any, services: BoardServices) -> None:

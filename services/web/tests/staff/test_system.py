@@ -12,6 +12,7 @@ import shutil
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -33,22 +34,24 @@ from page_visitor import Visitor
 from peers.valkey import ValkeyServer
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import Unavailable
-from tinykraft_cluster.values import Broker, Cluster, Group, Member
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Quorum
 
 DAY, GIB = 24 * 3600, 1 << 30
 GROUPS = ("popular", "read-view", "search", "notification")  # The Kafka consumer groups.
 
 
-def stub_cluster(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
+def stub_cluster(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0, **changes: Any) -> None:
     """Stub the snapshot of the Kafka cluster that the page reads, with three brokers and all groups.
 
     `dead` is the id of a broker that does not answer, `idle` a group without members, and `age_ms` the age of the snapshot.
+    `changes` replace fields of the cluster.
     """
     brokers = {number: Broker(number, host="host", port=1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
     member = Member(member_id="a", client_id="b", host="c")
     groups = {name: Group(name, "Stable", coordinator=1, members=(member,)) for name in GROUPS}
     groups[idle] = Group(idle, "Empty", coordinator=1)
-    snapshot = Snapshot(age_ms, Cluster(brokers=brokers, groups=groups, groups_complete=True))
+    cluster = Cluster(brokers=brokers, quorum=Quorum(1, 1, ()), groups=groups, groups_complete=True)
+    snapshot = Snapshot(age_ms, replace(cluster, **changes))
     monkeypatch.setattr(health_parts.snapshots, "shown", lambda request: snapshot)
 
 
@@ -175,6 +178,10 @@ def test_state_of_brokers_and_consumers_is_unknown_without_a_fresh_snapshot(
         raise Unavailable("nobody has looked")
 
     stub_cluster(monkeypatch, idle="search", age_ms=60_000)
+    assert "it is not known whether" in page_text()
+    stub_cluster(monkeypatch, quorum=None)
+    assert "it is not known whether" in page_text()
+    stub_cluster(monkeypatch, partitions={("orders", 0): Partition("orders", 0, None, 1, (1,), ())})  # It has no leader.
     assert "it is not known whether" in page_text()
     monkeypatch.setattr(health_parts.snapshots, "shown", no_snapshot)
     assert "it is not known whether" in page_text()

@@ -34,10 +34,11 @@ def _page(
     request: HttpRequest, failed: dead_letters.DeadLetter | None = None, why: str = "", status: int = HTTPStatus.OK
 ) -> HttpResponse:
     """Render the list. After a failed replay, `failed` is the dead letter and `why` the service's error message."""
-    letters, is_complete = dead_letters.newest(snapshots.shown(request).cluster)  # Incomplete if a broker is down.
+    snapshot = snapshots.shown(request)
+    letters, is_complete = dead_letters.newest(snapshot.cluster)  # Incomplete if a broker is down.
     context = {
         "letters": letters,
-        "is_complete": is_complete,
+        "is_complete": is_complete and snapshot.is_current,
         "done": request.GET.get("done"),
         "failed": failed,
         "why": why,

@@ -84,6 +84,11 @@ def counts(cluster: Cluster) -> dict[str, int]:
     return dict(count_by_group)
 
 
+def are_counted(cluster: Cluster) -> bool:
+    """Return whether `counts` misses nothing: the leader of every dead letter partition has responded."""
+    return all(partition.log_end is not None for partition in cluster.partitions.values() if partition.topic.endswith(SUFFIX))
+
+
 def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
     """Return the partitions of dead letter topics that have a record without a decision."""
     logs = {}  # (topic id, partition index) -> the partition and the offsets that it still has.

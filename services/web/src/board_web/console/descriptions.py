@@ -11,6 +11,7 @@ from tinykraft_cluster import changes
 from tinykraft_cluster.changes import BrokerStopped, IsrChanged, LeaderChanged, PartitionCreated, PartitionDeleted
 from tinykraft_cluster.values import Cluster
 
+from board_web.console.certainty import count_unconfirmed
 from board_web.console.history import caught_up_voters
 from board_web.console.snapshots import Snapshot, TimedChange
 
@@ -31,7 +32,10 @@ class Line:
 
 @dataclass(frozen=True)
 class Summary:
-    """The cluster's key figures. `alive` counts live brokers, and `following` the quorum voters that are caught up."""
+    """The cluster's key figures. `alive` counts live brokers, and `following` the quorum voters that are caught up.
+
+    `unconfirmed` counts the partitions that may or may not be in sync.
+    """
 
     alive: int
     brokers: int
@@ -39,6 +43,7 @@ class Summary:
     following: int
     voters: int
     under_replicated: int
+    unconfirmed: int = 0
 
 
 def clock(at_ms: int, *, tenths: bool = False) -> str:
@@ -83,7 +88,7 @@ def sentence(timed_change: TimedChange) -> str:
     facts = {"count": timed_change.count, **vars(change)}
     match change:
         case changes.BrokerStopped(hangs=True):
-            text = _("Broker %(node_id)s does not answer")
+            text = _("Broker %(node_id)s is not responding")
         case changes.BrokerStopped():
             text = _("Broker %(node_id)s is down")
         case changes.BrokerStarted():
@@ -106,7 +111,7 @@ def sentence(timed_change: TimedChange) -> str:
 def _partition_change(change: IsrChanged | PartitionCreated | PartitionDeleted) -> str:
     match change:
         case PartitionCreated():
-            return _("new: %(topic)s") % vars(change)
+            return _("created: %(topic)s") % vars(change)
         case PartitionDeleted():
             return _("deleted: %(topic)s") % vars(change)
     moves = (_("left the ISR: %(ids)s"), change.left), (_("joined the ISR: %(ids)s"), change.joined)
@@ -118,7 +123,7 @@ def _leader(change: LeaderChanged, count: int) -> str:
     if count > 1:
         return _("leader %(before)s → %(after)s") % ids + f" ({_partitions(count)})"
     epochs = {"epoch_before": change.epoch_before, "epoch_after": change.epoch_after}
-    partition = f"{change.topic}·{change.partition}"
+    partition = f"{change.topic}-{change.partition}"
     text = _("%(partition)s leader %(before)s → %(after)s, epoch %(epoch_before)s → %(epoch_after)s")
     return text % (ids | epochs | {"partition": partition})
 
@@ -127,7 +132,7 @@ def _partitions(count: int) -> str:
     return ngettext("%(count)s partition", "%(count)s partitions", count) % {"count": count}
 
 
-def summary(cluster: Cluster) -> Summary:
+def summary(cluster: Cluster, *, is_current: bool = True) -> Summary:
     voters = caught_up_voters(cluster.quorum, cluster) if cluster.quorum is not None else ()
     return Summary(
         alive=len(cluster.alive),
@@ -136,6 +141,7 @@ def summary(cluster: Cluster) -> Summary:
         following=len(voters),
         voters=len(cluster.quorum.voters) if cluster.quorum is not None else 0,
         under_replicated=sum(not partition.in_sync for partition in cluster.partitions.values()),
+        unconfirmed=count_unconfirmed(cluster, cluster.partitions.values(), is_current=is_current),
     )
 
 
@@ -143,16 +149,20 @@ def trouble(snapshot: Snapshot) -> str:
     """Describe the cluster's most serious problem. Return an empty string if it is healthy."""
     cluster = snapshot.cluster
     if not snapshot.seen_ms:  # The time of the last response from a broker, or 0.
-        return _("No broker has answered yet.")
+        return _("No broker has responded yet.")
     if not cluster.alive:
-        return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(snapshot.seen_ms)}
+        return _("No broker is responding. This is the cluster as of %(time)s.") % {"time": clock(snapshot.seen_ms)}
+    if not snapshot.is_current:
+        return _("This view is out of date. It shows the cluster at %(time)s.") % {"time": clock(snapshot.seen_ms)}
     down = [broker for broker in cluster.brokers.values() if not broker.alive]
     if down:
         outages = [sentence(TimedChange(snapshot.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
-        return " ".join([*outages, *_leaderless(cluster), *_failover(snapshot, down[-1].node_id)])
-    if leaderless := _leaderless(cluster):
-        return leaderless[0]
-    return _catching_up(cluster)
+        return " ".join([*outages, *_leaderless(cluster), *_failover(snapshot, down[-1].node_id), *_no_controller(cluster)])
+    return " ".join([*_leaderless(cluster), *_no_controller(cluster)]) or _catching_up(cluster)
+
+
+def _no_controller(cluster: Cluster) -> list[str]:
+    return [_("No controller is responding, so the ISRs may be out of date.")] if cluster.quorum is None else []
 
 
 def _catching_up(cluster: Cluster) -> str:
@@ -161,6 +171,8 @@ def _catching_up(cluster: Cluster) -> str:
         return text % {"count": moving}
     if count := sum(not partition.in_sync for partition in cluster.partitions.values()):
         return ngettext("%(count)s partition is catching up.", "%(count)s partitions are catching up.", count) % {"count": count}
+    if count_unconfirmed(cluster, cluster.partitions.values(), is_current=True):
+        return _("Some leaders have not reported on their partitions.")
     return ""
 
 

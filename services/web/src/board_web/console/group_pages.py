@@ -38,7 +38,13 @@ def show_all(request: HttpRequest) -> HttpResponse:
     counts = dead_letters.counts(snapshot.cluster)
     all_groups = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
     groups = [Summary(group, counts.get(name, 0)) for name, group in all_groups if wanted.lower() in name.lower()]
-    context = {"snapshot": snapshot, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
+    context = {
+        "snapshot": snapshot,
+        "groups": groups,
+        "wanted": wanted,
+        "is_missing": bool(wanted) and not groups,
+        "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
+    }
     return render(request, "console/groups.html", context)
 
 
@@ -67,6 +73,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         "positions": sorted(positions, key=lambda position: (position.topic, position.partition)),
         "left_out": len(details.positions) - len(positions),
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
+        "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
         "is_rebalancing": details.state.endswith("Rebalance"),
         "is_reconciling": details.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
     }
@@ -76,5 +83,10 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
 @readable
 def show_quorum(request: HttpRequest) -> HttpResponse:
     snapshot = snapshots.shown(request)
-    context = {"snapshot": snapshot, "quorum": snapshot.cluster.quorum, "elections": descriptions.elections(snapshot)}
+    context = {
+        "snapshot": snapshot,
+        "quorum": snapshot.cluster.quorum,
+        "silent_ids": {node_id for node_id, broker in snapshot.cluster.brokers.items() if not broker.answers},
+        "elections": descriptions.elections(snapshot),
+    }
     return render(request, "console/quorum.html", context)

@@ -17,7 +17,8 @@ from tinykraft_cluster.changes import (
 )
 from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
 
-from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange
+from board_web.console.certainty import known_lag
+from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange, without_lag
 
 CHANGES_MAX = 30
 # Up to this many similar changes are listed individually. More are merged into one entry with a count.
@@ -73,8 +74,8 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
         state = replace(previous, brokers=unresponsive)
         seen_ms = last.seen_ms if last is not None else 0  # The time of the last response from a broker.
     else:
-        # Groups are incomplete while a coordinator does not respond. The missing ones then keep their previous state.
-        groups = cluster.groups if cluster.groups_complete else {**previous.groups, **cluster.groups}
+        # Groups are incomplete while a coordinator does not respond. The missing ones then keep their state, but no lag.
+        groups = cluster.groups if cluster.groups_complete else {**without_lag(previous.groups), **cluster.groups}
         share_groups = cluster.share_groups if cluster.groups_complete else {**previous.share_groups, **cluster.share_groups}
         state = replace(cluster, brokers=_brokers(previous, cluster), groups=groups, share_groups=share_groups)
         seen_ms = now_ms
@@ -87,7 +88,7 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
         quorum = quorum or last_quorum
         for entry in condensed(now_ms, changes(replace(previous, quorum=last_quorum), state)):
             _add(entries, entry)
-    lags = _lags(last, now_ms, state if cluster is None else cluster)
+    lags = _lags(last, now_ms, cluster or Cluster())
     return Snapshot(now_ms, state, seen_ms, tuple(entries[-CHANGES_MAX:]), lags, quorum)
 
 
@@ -148,10 +149,10 @@ def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tup
     new_intervals = 0 if last is None else now_ms // 1000 // LAG_SECONDS - last.at_ms // 1000 // LAG_SECONDS
     old_histories = {} if last is None else last.lags
     histories = {}
-    # While a coordinator does not respond, its groups are missing from `cluster`. Continue their histories with None.
+    # While their coordinator does not respond, groups are missing from `cluster`. Continue their histories with None.
     for name in cluster.groups if cluster.groups_complete else {**old_histories, **cluster.groups}:
         group, history = cluster.groups.get(name), old_histories.get(name, ())
-        lag = None if group is None else sum(position.lag or 0 for position in group.positions)
+        lag = None if group is None else known_lag(group)
         if history and new_intervals <= 0:  # Still the same interval: keep its maximum.
             histories[name] = (*history[:-1], max((sample for sample in (history[-1], lag) if sample is not None), default=None))
         else:

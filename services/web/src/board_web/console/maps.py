@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from board_events.topics import TOPICS
 from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 
+from board_web.console.certainty import count_unconfirmed, is_isr_known
 from board_web.console.history import caught_up_voters
 
 # Further partitions are folded, so that the map can be read at a glance. A filtered map has the higher limit.
@@ -43,7 +44,7 @@ class Controller:
 
 @dataclass(frozen=True)
 class Tile:
-    """The cell of a replica. `state` is "leader", "in-sync", "behind", "adding", "removing", "silent" or "off".
+    """The cell of a replica. `state` is "leader", "in-sync", "unknown", "behind", "adding", "removing", "silent" or "off".
 
     `end` is the log end offset, or None if that is unknown or the replica is being reassigned. `place` (0 to 2) selects one of
     the three colours that the brokers take in turn.
@@ -81,11 +82,12 @@ class Row:
 
 @dataclass(frozen=True)
 class Folded:
-    """A topic that is shown only with its numbers of partitions."""
+    """A topic that is shown only with its numbers of partitions. `unconfirmed` counts those that may or may not be in sync."""
 
     topic: str
     partitions: int
     under_replicated: int
+    unconfirmed: int = 0
 
 
 @dataclass(frozen=True)
@@ -103,8 +105,12 @@ class Map:
     def folded_under_replicated(self) -> int:
         return sum(topic.under_replicated for topic in self.folded)
 
+    @property
+    def folded_unconfirmed(self) -> int:
+        return sum(topic.unconfirmed for topic in self.folded)
 
-def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = ()) -> Map:
+
+def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = (), *, is_current: bool = True) -> Map:
     """Build the map of the topics in `names`, or else of the board's own. `about` names the consumer groups to prefer."""
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
@@ -118,9 +124,18 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
     return Map(
         tuple(_column(cluster, cluster.brokers[node_id]) for node_id in places),
         groups,
-        tuple(_row(cluster, places, partition, groups, positions) for topic in row_topics for partition in topics[topic]),
         tuple(
-            Folded(topic, len(partitions), sum(not partition.in_sync for partition in partitions))
+            _row(cluster, places, partition, groups, positions, is_known=is_isr_known(cluster, partition, is_current=is_current))
+            for topic in row_topics
+            for partition in topics[topic]
+        ),
+        tuple(
+            Folded(
+                topic,
+                len(partitions),
+                sum(not partition.in_sync for partition in partitions),
+                count_unconfirmed(cluster, partitions, is_current=is_current),
+            )
             for topic, partitions in sorted(topics.items())
             if topic not in row_topics
         ),
@@ -184,19 +199,23 @@ def _row(
     partition: Partition,
     groups: tuple[str, ...],
     positions: dict[tuple[str, str, int], Position],
+    *,
+    is_known: bool,
 ) -> Row:
     group_positions = [positions.get((group, partition.topic, partition.index)) for group in groups]
     return Row(
         partition.topic,
         partition.index,
-        tuple(_tile(cluster.brokers[node_id], place % _COLOURS, partition) for node_id, place in places.items()),
+        tuple(
+            _tile(cluster.brokers[node_id], place % _COLOURS, partition, is_known=is_known) for node_id, place in places.items()
+        ),
         partition.log_end,
         tuple(None if position is None else Reader(position.committed, position.lag) for position in group_positions),
         partition.last_stable if partition.held_back else None,
     )
 
 
-def _tile(broker: Broker, place: int, partition: Partition) -> Tile | None:
+def _tile(broker: Broker, place: int, partition: Partition, *, is_known: bool) -> Tile | None:
     if broker.node_id not in partition.replicas:
         return None
     if not broker.alive:
@@ -207,5 +226,6 @@ def _tile(broker: Broker, place: int, partition: Partition) -> Tile | None:
     if is_removing or broker.node_id in partition.adding:
         return Tile(place, "removing" if is_removing else "adding", None)
     # An ISR member has everything that consumers can read. No Kafka API reports the offset of another replica.
-    is_in_sync = broker.node_id in partition.isr
-    return Tile(place, "in-sync" if is_in_sync else "behind", partition.log_end if is_in_sync else None)
+    if broker.node_id not in partition.isr:
+        return Tile(place, "behind", None)
+    return Tile(place, "in-sync", partition.log_end) if is_known else Tile(place, "unknown", None)

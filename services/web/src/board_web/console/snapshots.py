@@ -18,7 +18,7 @@ from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.changes import Change
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
-from tinykraft_cluster.values import Cluster, Quorum
+from tinykraft_cluster.values import Cluster, Group, Quorum
 
 from board_web.console import snapshot_store
 
@@ -60,6 +60,14 @@ class Snapshot:
         return bool(self.cluster.alive) and self.at_ms - self.seen_ms <= CURRENT_MS
 
 
+def without_lag(groups: Mapping[str, Group]) -> dict[str, Group]:
+    """Return groups that were last seen a while ago with an unknown lag, since their partitions may have grown meanwhile."""
+    return {
+        name: replace(group, positions=tuple(replace(row, log_end=None, seconds_behind=None) for row in group.positions))
+        for name, group in groups.items()
+    }
+
+
 def encode(snapshot: Snapshot) -> bytes:
     text = json.dumps(
         (snapshot.seen_ms, snapshot.cluster, snapshot.recent_changes, snapshot.lags), default=plain, separators=(",", ":")
@@ -86,7 +94,7 @@ def _valkey(url: str) -> Redis:
 def shown(request: HttpRequest) -> Snapshot:
     """Return the current snapshot, or that of `?at=`: a time in milliseconds, relative to now if it is negative.
 
-    Raises Unavailable if there is no snapshot at all, and BadRequest if `at` is not a time.
+    One that is out of date has no lags. Raises Unavailable if there is none at all, and BadRequest if `at` is not a time.
     """
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
@@ -102,7 +110,10 @@ def shown(request: HttpRequest) -> Snapshot:
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
     # An unchanged snapshot is stored again only every HELD_MS. So for that long, the stored one still counts as confirmed.
     held_ms = at_ms - found.at_ms
-    return replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
+    snapshot = replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
+    if snapshot.is_current:
+        return snapshot
+    return replace(snapshot, cluster=replace(snapshot.cluster, groups=without_lag(snapshot.cluster.groups)))
 
 
 def past(at_ms: int) -> Snapshot | None:

@@ -13,6 +13,7 @@ from tinykraft_cluster.values import Cluster, Partition, total_lag
 from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
+from board_web.console.certainty import count_unconfirmed
 
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
 # If a topic has more partitions, under-replicated ones come first and the rest is left out.
@@ -52,7 +53,12 @@ def show_all(request: HttpRequest) -> HttpResponse:
     """List the topics, or with `?topic=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = [topic for topic in topics_of(snapshot.cluster) if wanted.lower() in topic.name.lower()]
-    context = {"snapshot": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
+    context = {
+        "snapshot": snapshot,
+        "topics": [(topic, _unconfirmed(snapshot, *topic.partitions)) for topic in topics],
+        "wanted": wanted,
+        "is_missing": bool(wanted) and not topics,
+    }
     return render(request, "console/topics.html", context)
 
 
@@ -69,12 +75,16 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     context = {
         "snapshot": snapshot,
         "topic": topic_state,
-        "rows": [(partition, sizes.get(partition.index)) for partition in row_partitions],
+        "rows": [(partition, sizes.get(partition.index), _unconfirmed(snapshot, partition)) for partition in row_partitions],
         "left_out": len(topic_state.partitions) - len(row_partitions),
         "groups": _lags(cluster, topic),
         "settings": settings,
     }
     return render(request, "console/topic.html", context)
+
+
+def _unconfirmed(snapshot: snapshots.Snapshot, *partitions: Partition) -> int:
+    return count_unconfirmed(snapshot.cluster, partitions, is_current=snapshot.is_current)
 
 
 def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:

@@ -61,10 +61,17 @@ def parts() -> Finding:
     advice = _("Reload this page in a minute. If it says the same, this command names the cause:")
     if texts:
         return Finding(State.NEEDS_ATTENTION, " ".join(texts), advice, f"{board_command()} status")
-    if snapshot is None or not snapshot.is_current or not snapshot.cluster.groups_complete:
+    if snapshot is None or not _is_complete(snapshot):
         text = _("The pages respond, but it is not known whether the work in the background goes on.")
         return Finding(State.UNKNOWN, text, advice, f"{board_command()} status")
     return Finding(State.WELL, _("Every part of the board responds."))
+
+
+def _is_complete(snapshot: snapshots.Snapshot) -> bool:
+    """Return whether the controller, every group's coordinator and every partition's leader have just responded."""
+    cluster = snapshot.cluster
+    has_ends = all(partition.log_end is not None for partition in cluster.partitions.values())
+    return snapshot.is_current and cluster.quorum is not None and cluster.groups_complete and has_ends
 
 
 def _result(future: Future[T]) -> T | None:

@@ -13,9 +13,10 @@ from django import template
 from django.template.loader import get_template
 from django.utils.html import escape, format_html
 from django.utils.safestring import SafeString, mark_safe
-from django.utils.translation import get_language, gettext_lazy
+from django.utils.translation import get_language, gettext, gettext_lazy
 
 from board_web.console import maps
+from board_web.console.certainty import known_lag
 from board_web.console.descriptions import clock, iso, trouble
 from board_web.console.snapshots import LAG_SECONDS, Snapshot
 from board_web.live.parts import noted
@@ -31,10 +32,11 @@ STEP_MS = 10_000  # How far the links to earlier and later snapshots jump.
 STATES = {  # The label of each replica state.
     "leader": gettext_lazy("Leader"),
     "in-sync": gettext_lazy("In sync"),
+    "unknown": gettext_lazy("Unknown"),
     "behind": gettext_lazy("Behind"),
-    "adding": gettext_lazy("Arriving"),
-    "removing": gettext_lazy("Leaving"),
-    "silent": gettext_lazy("Silent"),
+    "adding": gettext_lazy("Adding"),
+    "removing": gettext_lazy("Removing"),
+    "silent": gettext_lazy("No reply"),
     "off": gettext_lazy("Down"),
 }
 
@@ -49,7 +51,7 @@ def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
 def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
     """Render the table of partitions and brokers. `about` has the groups to prefer as columns, separated by spaces."""
     request, language = context["request"], get_language() or ""
-    table = maps.draw(snapshot.cluster, topics, about.split())
+    table = maps.draw(snapshot.cluster, topics, about.split(), is_current=snapshot.is_current)
     earlier_maps = sum(name.startswith("map") for name in noted(request))  # `noted` names the live elements rendered so far.
     return {
         "request": request,
@@ -91,8 +93,8 @@ def time_shown(context: template.Context, snapshot: Snapshot) -> dict[str, Any]:
 
 @register.inclusion_tag("console/_old.html")
 def time_if_old(snapshot: Snapshot) -> dict[str, Any]:
-    """Render a warning if the snapshot is out of date, for a page without live updates."""
-    return {"snapshot": snapshot, "seen": _time(snapshot.seen_ms), "trouble": "" if snapshot.cluster.alive else trouble(snapshot)}
+    """Render a warning if the snapshot is out of date or the cluster has a problem, for a page without live updates."""
+    return {"trouble": trouble(snapshot)}
 
 
 def _time(at_ms: int) -> SafeString:
@@ -104,19 +106,20 @@ def lag_line(snapshot: Snapshot, group: str, seconds: int = 60) -> SafeString:
     """Render a line chart of a group's lag in the last `seconds`, up to ten minutes."""
     intervals = seconds // LAG_SECONDS
     history = snapshot.lags.get(group, ())[-intervals:]
-    positions = snapshot.cluster.groups[group].positions if group in snapshot.cluster.groups else ()
-    return _lag(group, history, sum(position.lag or 0 for position in positions), intervals, get_language() or "")
+    state = snapshot.cluster.groups.get(group)
+    return _lag(group, history, None if state is None else known_lag(state), intervals, get_language() or "")
 
 
 @lru_cache(CACHE_ENTRIES)
-def _lag(group: str, history: tuple[int | None, ...], current_lag: int, intervals: int, language: str) -> SafeString:
+def _lag(group: str, history: tuple[int | None, ...], current_lag: int | None, intervals: int, language: str) -> SafeString:
     """Render a line in an SVG of 300 by 40, with y = 38 for no lag and y = 2 for the peak. `language` is only a cache key."""
     peak = max((lag or 0 for lag in history), default=0)
     x_step = 300 / (intervals - 1)
     samples = enumerate(history, intervals - len(history))  # A short history ends at the right edge too.
     points = [f"{index * x_step:.0f},{38 - 36 * lag / peak:.0f}" for index, lag in samples if peak and lag is not None]
     # Without any lag, draw a fixed flat line, so that the page needs no live update as time passes.
-    context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": peak, "now": current_lag}
+    flat_line = "" if current_lag is None else "0,38 300,38"
+    context = {"group": group, "points": " ".join(points) or flat_line, "most": peak, "now": current_lag}
     return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 
@@ -129,12 +132,12 @@ def _row(row: maps.Row, language: str) -> str:
     transactions_url = cached_reverse("console:transactions")
     lso_link = "" if row.held_at is None else f' <a class="lag" href="{transactions_url}">LSO&nbsp;{number(row.held_at)}</a>'
     cells = (
-        f'<th scope="row"><a href="{records_url}">{name}·{row.index}</a></th>',
+        f'<th scope="row"><a href="{records_url}">{name}-{row.index}</a></th>',
         *(_tile(tile, _words(language)) for tile in row.tiles),
         f'<td class="end">{"–" if row.end is None else number(row.end)}{lso_link}</td>',
         *map(_reader, row.readers),
     )
-    return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))
+    return "\n".join((f'<tr data-key="{topic}-{row.index}">', *cells, "</tr>"))
 
 
 @lru_cache(CACHE_ENTRIES)
@@ -158,9 +161,15 @@ def _reader(reader: maps.Reader | None) -> str:
     if reader.committed is None:
         return "<td><span>–</span></td>"
     if reader.lag is None:
-        return f"<td><span>{number(reader.committed)}</span></td>"
+        return f'<td class="unknown"><span>{number(reader.committed)}</span> ?</td>'
     css_class, lag_text = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
     return f'<td class="{css_class}"><span>{number(reader.committed)}</span> {lag_text}</td>'
+
+
+@register.simple_tag
+def record_place(topic: str, partition: int, offset: int) -> str:
+    """Say where a record is stored."""
+    return gettext("%(topic)s-%(partition)s, offset %(offset)s") % {"topic": topic, "partition": partition, "offset": offset}
 
 
 @register.simple_tag

@@ -1,4 +1,4 @@
-// Fills in the way of a post beside it (console/_way.html). That asks the brokers, so it is fetched only when it is scrolled into
+// Fills in the event trace beside a post (console/_way.html). That asks the brokers, so it is fetched only when it is scrolled into
 // view, and again while a step waits. Without this file the link to the console remains.
 "use strict";
 
