@@ -130,7 +130,7 @@ function changesOfPartitions(before, after, add) {
   for (const partition of after.partitions) {
     const was = before.partitions.find((old) => old.topic === partition.topic && old.index === partition.index);
     if (!was) continue;
-    const name = `${partition.topic}·${partition.index}`;
+    const name = `${partition.topic}-${partition.index}`;
     if (partition.leader !== was.leader) {
       add(partition.leader ? "leader-changed" : "leader-none", { partition: name, before: was.leader ?? "–", after: partition.leader, epoch: partition.epoch });
     }

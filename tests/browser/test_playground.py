@@ -81,7 +81,7 @@ def test_single_file_works_offline_and_shows_a_leader_failover(file: str, reader
     press = reader.page.locator("#kill-leader")
     before = press.inner_text()
     press.click()
-    expect(reader.page.locator("#events")).to_contain_text(re.compile(r"article-topic·0: leader \d → \d, epoch 1"))
+    expect(reader.page.locator("#events")).to_contain_text(re.compile(r"article-topic-0: leader \d → \d, epoch 1"))
     expect(press).not_to_have_text(before)
     reader.page.keyboard.press("r")  # Restarts the killed broker.
     expect(reader.page.locator("#map .off")).to_have_count(0)
