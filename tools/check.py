@@ -22,6 +22,7 @@ PLAIN = (
     "simulation/src",
     "playground/src",
     "cli/src",
+    "examples",
 )
 # Django packages get one mypy run each, because each service has its own settings module.
 DJANGO = {

@@ -18,7 +18,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 FUNCTION_LINES_MAX = 60
 BROKER_PACKAGES = ("broker/src/tinykraft", "libs/wire/src/tinykraft_wire")
-SOURCE_DIRECTORIES = ("broker", "libs", "services", "cli", "simulation", "playground", "bench", "tools", "tests")
+SOURCE_DIRECTORIES = ("broker", "libs", "services", "cli", "simulation", "playground", "bench", "tools", "tests", "examples")
 
 # Functions over FUNCTION_LINES_MAX lines: none.
 LONG_FUNCTIONS: frozenset[str] = frozenset()

@@ -80,6 +80,18 @@ def test_group_positions_retries_until_the_lag_is_known(monkeypatch: pytest.Monk
         group_positions("any")
 
 
+def test_a_learners_topic_without_a_leader_hides_no_other_lag(monkeypatch: pytest.MonkeyPatch) -> None:
+    positions = [Position("popular", TOPIC, 0, 5, 5), Position("mine", "single", 0, 3, None)]
+    snapshot = Cluster(
+        partitions={("single", 0): Partition("single", 0, None, 0, (1,), ())},
+        groups={position.group: Group(position.group, "Empty", 1, (), (position,)) for position in positions},
+        groups_complete=True,
+    )
+    monkeypatch.setattr(groups, "cluster_snapshot", lambda servers, with_seconds: snapshot)
+    assert group_positions("any") == positions
+    assert wait_for_groups("any", ["popular"], 30) == []
+
+
 def test_wait_for_groups_needs_two_snapshots_in_a_row_without_lag(monkeypatch: pytest.MonkeyPatch) -> None:
     done, behind = [Position("popular", TOPIC, 0, 3, 3)], [Position("popular", TOPIC, 0, 3, 5)]
     snapshots = [done, behind, done, done]

@@ -2,12 +2,14 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster, Position
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
+from board_cli.services import TOPICS
 from board_cli.waiting import StallTimeout, attempts
 
 TIMEOUT_SECONDS = 10.0
@@ -34,7 +36,9 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
             snapshot = cluster_snapshot(bootstrap_servers, with_seconds=with_seconds)
         except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
-        if snapshot.lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
+        # A user's topic with one replica has no leader while that broker is down. This must not hide the lag of all others.
+        needed = {key: state for key, state in snapshot.partitions.items() if state.leader is not None or state.topic in TOPICS}
+        if replace(snapshot, partitions=needed).lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
             return [position for group in snapshot.groups.values() for position in group.positions]
     raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 

@@ -45,10 +45,10 @@ def test_each_replica_gets_a_tile_with_its_state() -> None:
 def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     other_topics = {f"topic-{number:03}": 10 for number in range(95)}
     large_cluster = cluster({"article-topic": 3, "__consumer_offsets": 50, **other_topics}, groups=100)
-    # Without a filter, only the site's own topic gets rows, and only four groups get columns.
+    # Without a filter, only the site's own topic gets rows, and only six groups get columns.
     cluster_map = draw(large_cluster)
     assert {row.topic for row in cluster_map.rows} == {"article-topic"}
-    assert (cluster_map.folded_partitions, cluster_map.folded_under_replicated, len(cluster_map.groups)) == (1000, 1000, 4)
+    assert (cluster_map.folded_partitions, cluster_map.folded_under_replicated, len(cluster_map.groups)) == (1000, 1000, 6)
     # Rows are also limited in a cluster without the site's topics, and with a filter, which ignores case.
     assert len(draw(cluster(other_topics, groups=1)).rows) <= PARTITIONS_MAX
     assert len(matching(large_cluster, "TOPIC-00")) == 10

@@ -17,7 +17,7 @@ from board_web.console.history import caught_up_voters
 # Further partitions are folded, so that the map can be read at a glance. A filtered map has the higher limit.
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
-GROUPS_MAX = 4
+GROUPS_MAX = 6  # The board has four groups. The other columns are for those that a learner adds.
 _COLOURS = 3
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
 
