@@ -42,6 +42,7 @@ x-service-environment: &service-environment
   VALKEY_PASSWORD_FILE: /secrets/valkey-password
   # Here and in brokers and Valkey only so that a switch replaces the container.
   BOARD_SECURE: ${BOARD_SECURE:-}
+  # The services' addresses, written by `./board compose`.
   WEB_URL: http://web:8000
   ARTICLE_URL: http://article:8000
   COMMENT_URL: http://comment:8000
@@ -49,6 +50,7 @@ x-service-environment: &service-environment
   READ_VIEW_URL: http://read-view:8000
   SEARCH_URL: http://search:8000
   NOTIFICATION_URL: http://notification:8000
+  # With this key the services verify tokens.
   TOKEN_PUBLIC_KEY_FILE: /keys/public/public.pem
   ALLOWED_HOSTS: "*"
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
@@ -317,6 +319,18 @@ services:
     healthcheck:
       <<: *health
       test: [CMD, sh, -c, *probe, probe, valkey-cli, ping]
+
+  # Runs a program of examples/, as you have saved it: docker compose run --rm example read_articles.py
+  example:
+    <<: *ours
+    image: board/web
+    profiles: [commands]
+    working_dir: /examples
+    entrypoint: [python3]
+    command: [read_articles.py]
+    init: true
+    environment: { KAFKA_BOOTSTRAP_SERVERS: "broker-1:19092,broker-2:19092,broker-3:19092" }
+    volumes: [./examples:/examples:ro]
 
   # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from board_cli.__main__ import SCRIPTS, main
+from board_cli.__main__ import EDITING_COMMANDS, SCRIPTS, main
 from board_cli.installation import default_data
 from board_cli.services import ROOT
 
@@ -27,7 +27,7 @@ def test_default_data_directory_depends_on_checkout_and_variables(
     assert default_data() == Path(expected)
 
 
-@pytest.mark.parametrize("command", [*SCRIPTS, "compose"])
+@pytest.mark.parametrize("command", [*SCRIPTS, *EDITING_COMMANDS])
 def test_development_commands_are_rejected_without_a_checkout(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -243,6 +243,22 @@ def test_changed_constraints_or_pyproject_cause_a_reinstall(checkout: Checkout, 
 
 
 @pytest.mark.full
+def test_service_without_requirements_is_put_on_the_path_without_a_reinstall(checkout: Checkout) -> None:
+    checkout.run("status")
+    checkout.calls()
+    listing, service = checkout.venv / "lib/python3/site-packages/board-services.pth", checkout.root / "services/word-count"
+    listing.parent.mkdir(parents=True)
+    service.mkdir()
+    shutil.copy(ROOT / "cli/service_template/pyproject.toml.tpl", service / "pyproject.toml")
+    assert checkout.run("status")[0] == 0
+    assert (checkout.calls(), listing.read_text()) == ([], f"{service}/src\n")
+
+    (service / "pyproject.toml").write_text('dependencies = ["numpy"]\n')
+    assert checkout.run("status")[0] == 0
+    assert (checkout.calls(), listing.read_text().strip()) == (["pip", "pip"], "")
+    assert "word-count.whl" in checkout.calls_path.read_text()
+
+
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:
     (checkout.root / "docs").mkdir()
     (checkout.root / "docs" / "requirements.txt").write_text("mkdocs")

@@ -23,6 +23,8 @@ collect = runpy.run_path(str(ROOT / "setup.py"))["collect"]
 MEMBERS = sorted(path.parent for pattern in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{pattern}/pyproject.toml"))
 # These members are left out of the root distribution, because their commands need a checkout.
 NOT_IN_THE_ROOT = {ROOT / "simulation", ROOT / "playground"}
+# A user's own service has a version of its own, and need not be built apart from the board.
+OF_USERS = {service.directory for service in SERVICES.values() if not service.is_built_in}
 
 
 def manifest(project: Path) -> dict[str, Any]:
@@ -51,7 +53,8 @@ def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Pat
 
 @pytest.mark.parametrize("member", MEMBERS, ids=lambda path: str(path.relative_to(ROOT)))
 def test_member_that_bundles_others_uses_the_roots_setup_py(member: Path) -> None:
-    needs_it = bool({"bundle", "board"} & manifest(member)["tool"].keys())
+    tables = {"bundle"} if member in OF_USERS else {"bundle", "board"}
+    needs_it = bool(tables & manifest(member)["tool"].keys())
     assert (member / "setup.py").exists() == needs_it
     assert not needs_it or (member / "setup.py").read_bytes() == (ROOT / "setup.py").read_bytes(), "make it a link to the root's"
 
@@ -68,7 +71,7 @@ def test_the_root_has_the_packages_requirements_and_programs_of_the_members() ->
 
 
 def test_distributions_and_docs_have_one_version() -> None:
-    (version,) = {manifest(project)["project"]["version"] for project in (ROOT, *MEMBERS)}
+    (version,) = {manifest(project)["project"]["version"] for project in {ROOT, *MEMBERS} - OF_USERS}
     assert f"\n## {version}\n" in (ROOT / "CHANGELOG.md").read_text("utf-8")
     assert f"\n| {version} | " in (ROOT / "docs/upgrading.md").read_text("utf-8")
 
@@ -94,7 +97,7 @@ def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monk
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
     (new / "src/popular").rename(new / "src/trending")
     # The copy gets its own name and port, a third-party requirement, and two members by name, which must be dropped.
-    text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 9")
+    text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 69")
     (new / "pyproject.toml").write_text(
         text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", "Board_Servicekit>=0.1", '), "utf-8"
     )
@@ -107,5 +110,5 @@ def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monk
     monkeypatch.setattr("sys.path", [str(tmp_path / "site")])
     found = installed()
     trending = found.pop("trending")
-    assert (trending.package, trending.port, (trending.directory / "manage.py").is_file()) == ("trending", 9, True)
+    assert (trending.package, trending.port, (trending.directory / "manage.py").is_file()) == ("trending", 69, True)
     assert found == SERVICES

@@ -2,7 +2,7 @@
 
 import re
 
-from board_cli.services import ROOT
+from board_cli.services import ROOT, SERVICES
 
 PAGE = (ROOT / "docs/operating.md").read_text("utf-8")
 
@@ -13,7 +13,8 @@ def test_the_trial_copy_under_compose_moves_every_published_port() -> None:
     published = re.findall(r"\$\{(\w+_PORT):-(\d+)\}:\d+", (ROOT / "docker-compose.yml").read_text("utf-8"))
     (recipe,) = re.findall(r"export COMPOSE_PROJECT_NAME=trial[^`]*", PAGE)
     moved = dict(re.findall(r"(\w+_PORT)=(\d+)", recipe))
-    assert published and set(moved) == {name for name, _ in published}
+    of_users = {f"{service.variable}_PORT" for service in SERVICES.values() if not service.is_built_in}  # The text covers these.
+    assert published and set(moved) == {name for name, _ in published} - of_users
     assert not set(moved.values()) & {port for _, port in published}
 
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.compose import generator
+from board_cli.compose import generator, listings
 from board_cli.deployment.layout import Layout
-from board_cli.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
+from board_cli.services import BUILT_IN_GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
 from board_events.catalog import CATALOG
 
 # A script that prints the services that the launcher, the test runner, the checks and Compose each discover.
@@ -42,6 +42,11 @@ def test_compose_files_match_the_services() -> None:
     assert generator.SCALE_FILE.read_text("utf-8") == generator.scale_override(SERVICES.values()), "run ./board compose"
 
 
+def test_addresses_helm_values_and_alert_match_the_services() -> None:
+    texts = listings.renewed(list(SERVICES.values()))
+    assert [path.name for path, text in texts.items() if text != path.read_text("utf-8")] == [], "run ./board compose"
+
+
 def test_every_event_topic_is_created_by_a_service() -> None:
     assert sorted(TOPICS) == sorted({kind.topic for kind in CATALOG.values()})
 
@@ -49,10 +54,11 @@ def test_every_event_topic_is_created_by_a_service() -> None:
 @pytest.fixture
 def copy(tmp_path: Path) -> Path:
     """This checkout with one service more: a copy of the smallest, under another name and port."""
+    of_users = [name for name, service in SERVICES.items() if not service.is_built_in]  # One may have the port.
     for name in ("cli", "tools", "services", "docker-compose.yml", ".importlinter", "board"):
         source, target = ROOT / name, tmp_path / name
         target.parent.mkdir(exist_ok=True)
-        ignored = shutil.ignore_patterns("__pycache__", "*.egg-info", ".*cache")
+        ignored = shutil.ignore_patterns("__pycache__", "*.egg-info", ".*cache", *of_users)
         shutil.copytree(source, target, ignore=ignored) if source.is_dir() else shutil.copy(source, target)
     new = tmp_path / "services" / "trending"
     shutil.copytree(tmp_path / "services" / "popular", new)
@@ -74,7 +80,12 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     assert "types of services/trending/src (mypy --strict)" in found["checks"]
     # The import-linter rules name the new service wherever they name its model.
     assert found["layers"].count("\n    trending\n") == found["layers"].count("\n    popular\n") > 1
-    for part in ("  trending:\n", "  trending-worker:\n", "  trending-jobs:\n", f"for group in {' '.join(GROUPS)} trending;"):
+    for part in (
+        "  trending:\n",
+        "  trending-worker:\n",
+        "  trending-jobs:\n",
+        f"for group in {' '.join(BUILT_IN_GROUPS)} trending;",
+    ):
         assert part in found["topics"]  # "topics" holds the whole generated Compose file.
 
 

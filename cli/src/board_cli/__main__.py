@@ -8,6 +8,7 @@ import contextlib
 import difflib
 import importlib
 import os
+import shlex
 import shutil
 import sys
 import textwrap
@@ -19,7 +20,7 @@ from board_lessons.text import LANGUAGES
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from board_cli import __version__, hints
-from board_cli.deployment.containers import require_offered
+from board_cli.deployment.containers import MARK, require_offered
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
@@ -34,6 +35,9 @@ PORT_BASE_HELP = (
 )
 
 SYNONYMS = {"start": "up", "stop": "down", "topics": "broker topics"}  # Likely guesses that no similar spelling would correct.
+EDITING_COMMANDS = ("new-service", "makemigrations", "compose")  # These write into a checkout, and need no board.
+# How they run with only Docker. `python3 -m` imports from the working directory first, so the container runs the checkout's code.
+WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checkout" -w /checkout/cli/src board'
 # The sections of `--help`, the everyday commands first.
 COMMAND_GROUPS = {
     "run": ("up", "down", "status", "seed"),
@@ -41,7 +45,7 @@ COMMAND_GROUPS = {
     "data": ("backup", "restore", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
-    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", "compose"),
+    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", *EDITING_COMMANDS),
 }
 
 
@@ -122,7 +126,7 @@ def build_parser() -> argparse.ArgumentParser:
     _add_upkeep_commands(add)
     _add_drill_command(add)
     needs = "" if IN_CHECKOUT else " Needs a checkout."
-    add("compose", f"Update the services' part of docker-compose.yml from their pyproject.toml.{needs}", data=False)
+    _add_editing_commands(add, needs)
     for name, help_text in (
         ("test", f"Run the tests; {PROGRAM} test --help shows the suites."),
         ("simulate", f"Run simulated clusters under faults, seed after seed; {PROGRAM} simulate --help shows the options."),
@@ -253,6 +257,14 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # for the periodic purge under Compose
 
 
+def _add_editing_commands(add: Callable[..., argparse.ArgumentParser], needs: str) -> None:
+    new = add("new-service", f"Write services/NAME, a small consumer of article-topic to build on.{needs}", data=False)
+    new.add_argument("name", metavar="NAME", help="in lower case, such as word-count")
+    migrations = add("makemigrations", f"Write the migration for a service's changed models.{needs}", data=False)
+    migrations.add_argument("name", metavar="NAME", help="which service")
+    add("compose", f"Update the services in docker-compose.yml, the Helm chart and the alert rules.{needs}", data=False)
+
+
 def _add_drill_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     drill = add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     drill.add_argument("name", choices=DRILLS, nargs="?", metavar="NAME", help=", ".join(DRILLS))
@@ -290,7 +302,9 @@ def main(argv: list[str] | None = None) -> int:
 
 def _run(words: list[str]) -> int:
     name = words[0] if words else ""
-    if not IN_CHECKOUT and name in {*SCRIPTS, "compose"}:
+    if not IN_CHECKOUT and name in EDITING_COMMANDS and os.environ.get(MARK):
+        raise CliError(f"{name} writes into your checkout, so mount that:\n    {WITH_CHECKOUT} {shlex.join(words)}")
+    if not IN_CHECKOUT and name in {*SCRIPTS, *EDITING_COMMANDS}:
         raise CliError(
             f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
         )
@@ -308,12 +322,13 @@ def _run(words: list[str]) -> int:
     arguments, unknown = parser.parse_known_args(words)
     if unknown:  # argparse would show only the usage of the whole program, which names no option.
         parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
-    require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
+    if arguments.command not in EDITING_COMMANDS:
+        require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:
         return int(command.run(arguments))
     arguments.data = arguments.data.expanduser().resolve()
-    with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", "compose"}):  # Those commands take no --data.
+    with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", *EDITING_COMMANDS}):  # Those commands take no --data.
         return int(command.run(arguments))
 
 

@@ -5,6 +5,7 @@ A key is "module:name" for a global name, "module:Class.name" for a method, or "
 
 ALIASES = {
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
+    "board_cli.compose.generator:write": "board_cli.compose.listings:update",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
     "board_cli.drills.records:has_open": "board_cli.drills.processes:has_open",

@@ -46,6 +46,12 @@ class Service:
     writes: tuple[str, ...] = ()  # Topics of other services to which it publishes too.
     tasks: bool = False  # Whether its worker runs Celery tasks.
     fallback_port: int | None = None  # Where a built-in service moves if a user's older service already has its `port`.
+    replays: bool = False  # Whether the console may send dead letters to its /v1/replays. Web knows the built-in ones.
+
+    @property
+    def is_built_in(self) -> bool:
+        """Whether it is part of the board, and not a service that a user has added."""
+        return self.port not in USER_PORTS
 
     @property
     def consumed(self) -> tuple[str, ...]:
@@ -99,7 +105,7 @@ def read(path: Path) -> Service:
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
-    types |= dict.fromkeys(("topics", "reads", "writes"), list) | {"fallback_port": int}
+    types |= dict.fromkeys(("topics", "reads", "writes"), list) | {"fallback_port": int, "replays": bool}
     for key, value in table.items():
         if type(value) is not types.get(key):
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
@@ -117,6 +123,8 @@ def read(path: Path) -> Service:
 SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()
 TOPICS = tuple(topic for service in SERVICES.values() for topic in service.topics)
 GROUPS = tuple(service.group for service in SERVICES.values() if service.group)
+# The groups whose data the pages show. A user's own group may be stopped or broken, so only a purge waits for that.
+BUILT_IN_GROUPS = tuple(service.group for service in SERVICES.values() if service.group and service.is_built_in)
 
 
 def dead_letter_topics() -> list[str]:

@@ -28,7 +28,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
         return Outcome(1, True)
 
     monkeypatch.setitem(run.SCRIPTS, "acks", break_it)
-    monkeypatch.setattr("board_cli.drills.view.GROUPS", ("read-view",))
+    monkeypatch.setattr("board_cli.drills.view.BUILT_IN_GROUPS", ("read-view",))
 
 
 def test_cluster_is_in_sync_before_and_after_the_drill() -> None:

@@ -2,7 +2,7 @@
 
 A drill is a failure experiment. A `Cluster` is one snapshot, and an empty one means that no broker responded. `report_changes`
 takes a snapshot and reports how it differs from the previous one. Timeouts are in seconds. `popular` is one of the services'
-consumer groups (GROUPS).
+consumer groups (BUILT_IN_GROUPS).
 """
 
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ import pytest
 from board_cli.drills import view
 from board_cli.drills.view import ClusterView
 from board_cli.errors import CliError
-from board_cli.services import GROUPS
+from board_cli.services import BUILT_IN_GROUPS
 from board_lessons.text import Text
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC, NoResponse
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
@@ -163,7 +163,9 @@ def behind(lag: int, committed: int = 10) -> Cluster:
         Position("popular", "article-topic", 0, committed, committed + lag),
         Position("popular", "article-topic", 1, None, 0),
     )
-    groups = {name: Group(name, "Stable", 1) for name in GROUPS} | {"popular": Group("popular", "Stable", 1, (), positions)}
+    groups = {name: Group(name, "Stable", 1) for name in BUILT_IN_GROUPS} | {
+        "popular": Group("popular", "Stable", 1, (), positions)
+    }
     partitions = {PARTITION: Partition(*PARTITION, 1, 0, ALL, ALL, log_end=committed + lag)}
     return Cluster(partitions=partitions, groups=groups, groups_complete=True)
 

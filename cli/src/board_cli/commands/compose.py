@@ -1,12 +1,16 @@
-"""`./board compose`: update the services' part of docker-compose.yml."""
+"""`./board compose`: update the lists of services in docker-compose.yml, the Helm chart's values and the alert rules."""
 
 import argparse
 
-from board_cli.compose import generator
+from board_cli.compose import generator, listings
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 
 
 def run(arguments: argparse.Namespace) -> int:
-    changed = generator.write()
-    Terminal().say(f"{generator.FILE.name} {'is renewed' if changed else 'was up to date'}")
+    try:
+        changed = listings.update()
+    except OSError as error:
+        raise CliError(f"nothing was changed: {error.filename}: {error.strerror}; fix that, and run it again") from error
+    Terminal().say("\n".join(f"{path.name} is renewed" for path in changed) or f"{generator.FILE.name} was up to date")
     return 0

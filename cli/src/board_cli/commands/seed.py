@@ -27,7 +27,7 @@ from board_cli.installation import PROGRAM
 from board_cli.processes.activity import wait_for_exit
 from board_cli.sample import History, generate
 from board_cli.sample.texts import names
-from board_cli.services import GROUPS, SERVICES
+from board_cli.services import BUILT_IN_GROUPS, SERVICES
 from board_cli.terminal import Terminal
 from board_cli.verify.log_view import ZONE
 from board_cli.waiting import StallTimeout, wait_until
@@ -116,7 +116,7 @@ def _wait_shown(layout: Layout, board: Board, history: History, show: Callable[[
         show(f"sending the events to Kafka: {sum(unsent.values())} left")
     else:
         raise CliError(f"the outbox of {' and '.join(unsent)} has sent nothing {stalled}")
-    if behind := wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS, show):
+    if behind := wait_for_groups(layout.bootstrap_servers, BUILT_IN_GROUPS, SHOWN_TIMEOUT_SECONDS, show):
         raise CliError(f"the lag has not fallen {stalled}: {'; '.join(behind)}")
     show("waiting until read-view shows the posts")
     if not wait_until(lambda: _is_projected(board, history), SHOWN_TIMEOUT_SECONDS, POLL_SECONDS):

@@ -30,7 +30,7 @@ from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import read_ledgers
-from board_cli.services import GROUPS
+from board_cli.services import BUILT_IN_GROUPS
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
 from board_cli.verify import (
@@ -150,7 +150,7 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         progress.reset(task, description="waiting for the groups")
         lag_descriptions = wait_for_groups(
-            layout.bootstrap_servers, GROUPS, timeout_seconds, lambda text: progress.update(task, description=text)
+            layout.bootstrap_servers, BUILT_IN_GROUPS, timeout_seconds, lambda text: progress.update(task, description=text)
         )
         if lag_descriptions:
             raise CliError("the groups do not reach the end: " + "; ".join(lag_descriptions))

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from board_cli import __version__
 from board_cli.deployment.containers import BROKERS_DIRECTORY, MARK, PASSWORDS, SECRETS, database_env
 from board_cli.deployment.layout import BROKERS
-from board_cli.services import GROUPS, ROOT, SERVICES, TOPICS, Service
+from board_cli.services import ROOT, TOPICS, Service
 
 FILE = ROOT / "docker-compose.yml"
 SCALE_FILE = ROOT / "docker-compose.scale.yml"
@@ -234,15 +234,6 @@ services:
 """
 
 
-def write() -> bool:
-    """Update the part in the file; returns whether anything has changed."""
-    before = FILE.read_text("utf-8")
-    after = renewed(before, SERVICES.values())
-    FILE.write_text(after, "utf-8")
-    SCALE_FILE.write_text(scale_override(SERVICES.values()), "utf-8")
-    return after != before
-
-
 def scale_override(services: Iterable[Service]) -> str:
     text = SCALING
     for service in services:
@@ -272,7 +263,8 @@ def _blocks(services: list[Service]) -> Iterator[str]:
     yield SECURING.replace(
         "HOLDERS", ", ".join(f"{volume}:{SECRETS}/{directory}" for volume, directory in secret_volumes.items())
     )
-    topics = TOPICS_ONCE.replace("VERSION", __version__).replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(GROUPS))
+    groups = [service.group for service in services if service.group]
+    topics = TOPICS_ONCE.replace("VERSION", __version__).replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(groups))
     yield topics.replace("QUEUES", " ".join(service.jobs_topic for service in services if service.jobs))
     owners = [service for service in services if service.database]
     databases = DATABASES_ONCE.replace("DATABASES", " ".join(owner.name for owner in owners)).replace("DIRECTORY", PASSWORDS)

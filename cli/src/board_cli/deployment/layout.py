@@ -298,6 +298,8 @@ class Layout:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
             settings["BOARD_COMMAND"] = PROGRAM
             settings["BOARD_DATA"] = str(self.data)
+            if replaying := [f"{other.group}={self.url(other)}" for other in SERVICES.values() if other.replays]:
+                settings["BOARD_REPLAYING"] = ",".join(replaying)
             settings |= uploads_record.variables(self.data)
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)

@@ -15,7 +15,7 @@ from board_cli.drills.people import TITLE
 from board_cli.drills.tail import Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.services import GROUPS
+from board_cli.services import BUILT_IN_GROUPS
 from board_cli.waiting import attempts
 
 COMMENT_TOPIC = "comment-topic"
@@ -63,7 +63,7 @@ def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, i
             if group not in delays:
                 delays[group] = _milliseconds(began)
                 drill.report(texts.GROUP_HAS_READ, group=group, milliseconds=delays[group])
-        if len(delays) >= len(GROUPS):
+        if len(delays) >= len(BUILT_IN_GROUPS):
             break
     return delays
 

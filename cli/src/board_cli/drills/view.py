@@ -14,7 +14,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.drills import playground, texts
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.services import GROUPS, TOPICS
+from board_cli.services import BUILT_IN_GROUPS, TOPICS
 from board_cli.waiting import StallTimeout, attempts
 
 POLL_SECONDS = 0.1
@@ -117,7 +117,7 @@ class ClusterView:
     def readers_of(self, place: Place, offset: int) -> set[str]:
         """Return the board's consumer groups whose committed offset is past this record."""
         snapshot = self.snapshot()
-        return {group for group in GROUPS if _committed(snapshot, group).get(place, -1) > offset}
+        return {group for group in BUILT_IN_GROUPS if _committed(snapshot, group).get(place, -1) > offset}
 
     def _wait_for_value(self, find: Callable[[Cluster], T | None], what: str) -> T:
         """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
@@ -160,9 +160,9 @@ def lag_of(snapshot: Cluster, *groups: str) -> int | None:
 
 def _lag_until(ends: Mapping[Place, int], snapshot: Cluster) -> int | None:
     """Return how many records before these end offsets the board's groups have not read, or None if that is unknown."""
-    if not snapshot.groups_complete or not set(GROUPS) <= snapshot.groups.keys():
+    if not snapshot.groups_complete or not set(BUILT_IN_GROUPS) <= snapshot.groups.keys():
         return None
-    positions = [position for name in GROUPS for position in snapshot.groups[name].positions]
+    positions = [position for name in BUILT_IN_GROUPS for position in snapshot.groups[name].positions]
     return sum(max(0, ends.get((position.topic, position.partition), 0) - (position.committed or 0)) for position in positions)
 
 

@@ -16,6 +16,7 @@ from servicekit.runtime import environment
 
 SECRET_KEY_VARIABLE = "DJANGO_SECRET_KEY_FILE"  # noqa: S105 - the name of a variable
 PROXY_VARIABLE = "BOARD_PROXY"
+REPLAYING_VARIABLE = "BOARD_REPLAYING"
 PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"  # The host address on which Docker Compose publishes the web port.
 CONTROL_VARIABLE = "BOARD_CONTROL_URL"
 CONTROL_TOKEN_VARIABLE = "BOARD_CONTROL_TOKEN_FILE"  # noqa: S105 - the name of a variable
@@ -68,6 +69,15 @@ def proxies() -> list[str]:
     except ValueError:
         environment.refuse(PROXY_VARIABLE, value, "addresses or networks such as 10.0.0.0/8, with commas between")
     return found
+
+
+def replaying_urls() -> dict[str, str]:
+    """Return the pairs in BOARD_REPLAYING: the consumer groups that users have added, with the URLs of their services."""
+    value = os.environ.get(REPLAYING_VARIABLE, "")
+    pairs = [pair.strip().partition("=") for pair in value.split(",") if pair.strip()]
+    if not all(group and url.startswith(("http://", "https://")) for group, _, url in pairs):
+        environment.refuse(REPLAYING_VARIABLE, value, "pairs such as word-count=http://127.0.0.1:8008, with commas between")
+    return {group: url.rstrip("/") for group, _, url in pairs}
 
 
 def proxies_on_this_machine() -> list[str]:

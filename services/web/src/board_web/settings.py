@@ -15,7 +15,14 @@ from servicekit.runtime import board_mode, environment
 from servicekit.settings import *
 
 from board_web import smtp
-from board_web.deployment import control, is_published_on_loopback, proxies, proxies_on_this_machine, read_secret_key
+from board_web.deployment import (
+    control,
+    is_published_on_loopback,
+    proxies,
+    proxies_on_this_machine,
+    read_secret_key,
+    replaying_urls,
+)
 from board_web.uploads import locations
 
 SERVICE = "board_web"
@@ -89,6 +96,7 @@ SEARCH_URL = environment.url("SEARCH_URL", ("http", "https"), "http://127.0.0.1:
 NOTIFICATION_URL = environment.url("NOTIFICATION_URL", ("http", "https"), "http://127.0.0.1:8007")
 # Maps each consumer group that can replay dead letters to the setting with its service's URL.
 REPLAYING = {"popular": "POPULAR_URL", "read-view": "READ_VIEW_URL", "search": "SEARCH_URL", "notification": "NOTIFICATION_URL"}
+USERS_REPLAYING = replaying_urls()  # The same for the services that users have added, with the URLs themselves.
 
 LANGUAGE_CODE = "ko"
 LANGUAGES = [("ko", "한국어"), ("en", "English")]

@@ -55,7 +55,7 @@ class DeadLetter:
 
 def services() -> dict[str, str]:
     """Map each consumer group that supports replays to the URL of its service."""
-    return {group: getattr(settings, name) for group, name in settings.REPLAYING.items()}
+    return {group: getattr(settings, name) for group, name in settings.REPLAYING.items()} | settings.USERS_REPLAYING
 
 
 def group_of(topic: str, groups: Iterable[str]) -> str:

@@ -1,0 +1,1 @@
+"""The service $name, which counts the words of each article."""

@@ -1,0 +1,57 @@
+"""`./board new-service NAME`: write a service from the template, and add it to the files that list the services."""
+
+import argparse
+import shutil
+from collections.abc import Iterable
+from contextlib import ExitStack
+from pathlib import Path
+
+from board_cli.compose import listings
+from board_cli.deployment import containers
+from board_cli.deployment.layout import HOST, PORT_BASE
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.scaffolding import names, template
+from board_cli.services import DIRECTORY, ROOT, SERVICES, USER_PORTS, Service
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    name, say = arguments.name, Terminal().say
+    try:
+        names.check(name, (ROOT / "docker-compose.yml").read_text("utf-8"))
+        port = free_port(SERVICES.values())
+        changed = _write(name, port)
+    except OSError as error:
+        raise CliError(f"no service was written: {error.filename}: {error.strerror}; fix that, and run it again") from error
+    say(f"wrote services/{name}; its handler is in src/{names.package_of(name)}/consumers.py")
+    say(f"updated {', '.join(str(path.relative_to(ROOT)) for path in changed)}")
+    if containers.is_inside():
+        say("start it with\n    docker compose up --build --wait")
+    else:
+        say(f"start it with\n    {PROGRAM} down && {PROGRAM} up\nor, under Compose\n    docker compose up --build --wait")
+    say(f"then, with the default ports\n    curl {HOST}:{PORT_BASE + port}/v1/articles")
+    return 0
+
+
+def free_port(services: Iterable[Service]) -> int:
+    """Return the first of the users' ports that no service has. Raises CliError if there is none."""
+    if free := sorted(set(USER_PORTS) - {service.port for service in services}):
+        return free[0]
+    raise CliError(f"all {len(USER_PORTS)} ports for your own services are taken; first delete one of them from services/")
+
+
+def _write(name: str, port: int) -> list[Path]:
+    """Write the service and the listings, and return those that have changed. Any failure, and Ctrl-C, undoes all of it."""
+    directory = DIRECTORY / name
+    files = template.render(name, port)
+    with ExitStack() as undo:
+        directory.mkdir()
+        undo.callback(shutil.rmtree, directory, ignore_errors=True)
+        # The manifest comes last: without it, what a killed process leaves behind does not count as a service.
+        for path in sorted(files, key=lambda path: path.name == "pyproject.toml"):
+            (directory / path).parent.mkdir(parents=True, exist_ok=True)
+            (directory / path).write_text(files[path], "utf-8")
+        changed = listings.update()
+        undo.pop_all()
+    return changed
