@@ -72,6 +72,7 @@ nav:
           - docs/overview.ko.md
           - docs/tours/event.ko.md
           - docs/examples.ko.md
+          - docs/add-a-consumer.ko.md
   - Django:
       - Publish events: docs/outbox.md
       - Handle events: docs/inbox.md
