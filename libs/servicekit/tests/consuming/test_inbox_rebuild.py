@@ -4,8 +4,11 @@ The table of closed letters stands in for a table of members. From conftest.py: 
 name for the test's topic and group, and `running` runs a consumer in a thread during a block.
 """
 
+from types import SimpleNamespace
+
 import pytest
 from confluent_kafka import TopicPartition
+from django.db import connections
 from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.inbox import handling
 from servicekit.inbox.handling import handles, make_consumer
@@ -37,7 +40,11 @@ def rebuild(*, is_republished=False):
 
 
 def test_the_rows_are_replaced_and_a_running_worker_goes_on(kafka, name, running):
-    with running(make_consumer()):
+    def work(stop):
+        make_consumer().run(stop)
+        connections.close_all()  # psycopg warns of a connection that its thread leaves open.
+
+    with running(SimpleNamespace(run=work)):
         wait_until(lambda: members() == ["ada", "bob"], "both events")
         ClosedLetter.objects.filter(pk="ada").update(digest="wrong")
         assert (rebuild().records, members()) == (2, ["ada", "bob"])
