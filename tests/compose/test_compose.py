@@ -117,6 +117,10 @@ def test_seed_groups_and_verify_commands_work(project: Project) -> None:
     assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
 
 
+def test_an_example_reaches_the_brokers(project: Project) -> None:
+    assert project.run("run", "--rm", "--no-TTY", "example", "write_greetings.py").count(" offset ") == 6
+
+
 @pytest.mark.soak
 def test_verify_finds_the_ledger_of_an_earlier_load(project: Project) -> None:
     """The ledger is the load generator's file of acknowledged writes ("promises"). It must outlive the command's container."""

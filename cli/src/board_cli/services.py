@@ -20,7 +20,7 @@ DIRECTORY = ROOT / "services"
 INSTALLED = "board_services/*/service.toml"
 # Ports are offsets from the port base (8000 by default). A service also takes those 10 and 20 above its own; Valkey has 6.
 # USER_PORTS are reserved for services that users add. New built-in services get their ports from 60 to 69.
-USER_PORTS = (8, 9, *range(30, 40))
+USER_PORTS: tuple[int, ...] = (8, 9, *range(30, 40))
 PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
 ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
 

@@ -32,7 +32,8 @@ def rebuild_of(*models: type[Model]) -> Rebuild:
         filling = Filling(inbox, progress)
         with guarded(), write_lock(database()), transaction.atomic(using=database()):
             former_positions = _rewind()
-            for model in (ConsumedEvent, *models):
+            ConsumedEvent.objects.using(database()).all().delete()  # Otherwise every event would count as a duplicate.
+            for model in models:
                 model._base_manager.using(database()).all().delete()
             try:
                 result = filling.run(servers, inbox.topics)
