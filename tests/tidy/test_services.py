@@ -26,12 +26,13 @@ import json, check, suites
 from pathlib import Path
 from board_cli.compose import generator
 from board_cli.deployment.layout import Layout
+from board_cli.services import SERVICES
 print(json.dumps({
     "processes": {spec.name: spec.port for spec in Layout(Path("/data")).processes()},
     "suites": [suite.path for suite in suites.SUITES],
     "checks": [step.name for step in check.STEPS],
     "layers": check.layers(),
-    "topics": generator.renewed(generator.FILE.read_text(), generator.SERVICES.values()),
+    "topics": generator.renewed(generator.FILE.read_text(), SERVICES.values()),
 }))
 """
 

@@ -8,6 +8,8 @@ The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, lea
 start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`.
 """
 
+from dataclasses import replace
+
 import pytest
 from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, Folded, draw, matching
 from board_web.console.templatetags.console import FOLDED_MAX, listed
@@ -53,6 +55,12 @@ def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     assert len(draw(cluster(other_topics, groups=1)).rows) <= PARTITIONS_MAX
     assert len(matching(large_cluster, "TOPIC-00")) == 10
     assert len(draw(large_cluster, matching(large_cluster, "topic")).rows) <= FOUND_PARTITIONS_MAX
+
+
+def test_a_fifth_group_gets_a_column_and_widens_the_map() -> None:
+    maps = [draw(cluster({"article-topic": 1}, groups=count)) for count in (4, 5)]
+    of_three_brokers = [replace(drawn, columns=drawn.columns[:3]) for drawn in maps]
+    assert [(len(drawn.groups), drawn.is_wide) for drawn in of_three_brokers] == [(4, False), (5, True)]
 
 
 def test_filter_that_matches_nothing_gives_no_rows() -> None:

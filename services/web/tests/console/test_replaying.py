@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 from board_web.console import dead_letters
 from board_web.deployment import replaying_urls
-from django.core.exceptions import ImproperlyConfigured
 
 
 def test_users_groups_join_the_built_in_ones(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -16,7 +15,8 @@ def test_users_groups_join_the_built_in_ones(settings: Any, monkeypatch: pytest.
 
 
 @pytest.mark.parametrize("value", ["word-count", "=http://word-count:8000", "word-count=8008"])
-def test_invalid_pair_is_refused(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_pair_is_refused(value: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("BOARD_REPLAYING", value)
-    with pytest.raises(ImproperlyConfigured, match=r"BOARD_REPLAYING.*pairs such as word-count=http"):
+    with pytest.raises(SystemExit):
         replaying_urls()
+    assert f"BOARD_REPLAYING={value!r} is not allowed: pairs such as" in capsys.readouterr().err

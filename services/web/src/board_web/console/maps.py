@@ -98,6 +98,11 @@ class Map:
     folded: tuple[Folded, ...]
 
     @property
+    def is_wide(self) -> bool:
+        """Whether it has more brokers or groups than a new board, for which the columns have fixed widths."""
+        return len(self.columns) > 3 or len(self.groups) > 4
+
+    @property
     def folded_partitions(self) -> int:
         return sum(topic.partitions for topic in self.folded)
 
