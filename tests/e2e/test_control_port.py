@@ -83,7 +83,7 @@ def test_drill_started_through_the_control_port_finishes_with_its_result(board: 
     run = ask(board, "GET")[1]["run"]
     assert (run["id"], run["state"]) == (begun["id"], "finished"), run
     assert run["outcome"]["holds"], run  # The drill observed the guarantee that it demonstrates.
-    assert any(step["en"].startswith("look at the map") for step in run["steps"]), run  # Each step has a text in each language.
+    assert any(step["en"].startswith("waiting for 4 s") for step in run["steps"]), run  # Each step has a text in each language.
     assert run["outcome"]["facts"]["deleted_posts"] == 1, run
 
 

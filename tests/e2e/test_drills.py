@@ -106,6 +106,8 @@ def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
     run = drill_lock.latest(board.layout)
     assert run is not None and (run.name, run.state, run.problem) == (name, "finished", None), run
     assert run.steps and all(step[language] for step in run.steps for language in LANGUAGES)
+    drawn = [event for step in run.steps for event in step.get("events", ()) if "label" in event]
+    assert len({(event["role"], event["lane"]) for event in drawn}) >= 2, "its timeline has several lanes"
     assert not board.layout.drill_journal.exists()
     board.wait_ready()
     after = complete_snapshot(board)

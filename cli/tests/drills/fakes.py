@@ -8,8 +8,10 @@ from typing import Any
 from board_cli.clients.api import NoResponse
 from board_cli.deployment.layout import Layout
 from board_cli.drills.drill import TOPIC, Drill, Facts
+from board_cli.drills.picture import Picture
 from board_cli.drills.tail import Record
 from board_cli.drills.view import ClusterView
+from board_lessons.events import Event
 from board_lessons.text import Text
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
@@ -99,9 +101,14 @@ class FakeDrill(Drill):
         self.pids = {f"broker-{node}": node for node in ALL}
         self.fake_posting = posting or FakePosting()
         self.view = FakeView(snapshots, self.report)
+        self.drawn: list[Event] = []
+        self.picture = Picture(self.drawn.extend)
 
     def report(self, text: Text, **values: object) -> None:
         self.reported.append(text.of("en", **values))
+
+    def draw_roles(self, topic: str, partition: int = 0) -> None:
+        """Take no snapshot, because each of the scripted ones is meant for a step of the drill."""
 
     def posting(self, writers: int = 1, interval_seconds: float = 0.1) -> Any:
         return self.fake_posting

@@ -42,7 +42,7 @@ def test_leader_dies_does_not_hold_without_a_new_leader() -> None:
     drill = FakeDrill(snapshot(1), snapshot(None, WITHOUT_1))
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.HARDLY_STOPS, False)
-    assert drill.reported[-1] == "article-topic-0: no other broker leads it after 15 s"
+    assert drill.reported[-1] == "no other broker leads article-topic-0 after 15 s"
     assert outcome.facts["old_leader"] == 1 and "new_leader" not in outcome.facts
 
 

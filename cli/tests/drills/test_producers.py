@@ -13,7 +13,7 @@ stands for a failed write.
 from pathlib import Path
 
 import pytest
-from board_cli.drills import playground, producers
+from board_cli.drills import playground, producers, texts
 from board_cli.errors import CliError
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 
@@ -61,10 +61,10 @@ def test_isr_change_is_reported_before_the_acknowledgement_that_waited_for_it(
     topics = ("playground", OFFSETS_TOPIC)
     drill = FakeDrill(snapshot(1, topics=topics), snapshot(1, topics=topics), snapshot(1, (1, 3), topics=topics))
     assert producers.acks(drill).answer == answer
-    assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.000 s"} < set(drill.reported)
-    reported = [line for line in drill.reported if "acks=all" in line or "ISR" in line]
-    waited = ["broker 2 left the ISR (watched partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
-    assert reported == [*waited, f"acks=all: answered after {seconds:.3f} s"]
+    assert {texts.NOT_WAITED.en, "the write with acks=1 was acknowledged after 0.000 s"} < set(drill.reported)
+    reported = [line for line in drill.reported if "acks=all was" in line or "ISR" in line]
+    waited = ["broker 2 left the ISR (partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
+    assert reported == [*waited, f"the write with acks=all was acknowledged after {seconds:.3f} s"]
     assert not producers.acks(FakeDrill(snapshot(1, topics=topics))).holds, "the follower has never left the ISR"
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from board_cli.drills import report
 from board_cli.drills.report import PROBLEM_CHARACTERS_MAX, Report
+from board_lessons.events import Event, Kind, Lane, Role
 from board_lessons.text import Text
 
 STEP = Text("{count}개", "{count} posts")
@@ -47,6 +48,24 @@ def test_number_of_steps_and_length_of_the_problem_are_limited(tmp_path: Path, m
     assert run is not None
     assert [step["en"] for step in run.steps] == ["0 posts", "1 posts"]
     assert (run.state, run.problem) == ("failed", "x" * PROBLEM_CHARACTERS_MAX)
+
+
+def test_events_are_added_to_the_latest_step_and_have_a_limit_of_their_own(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(report, "STEPS_MAX", 2)
+    monkeypatch.setattr(report, "EVENTS_MAX", 4)
+    path = tmp_path / "run.jsonl"
+    report.begin(path, "acks", by="", replicas=3)
+    own = Report(path)
+    for count in range(6):
+        own.draw([Event(Lane(Role.BROKER, "2"), Kind.RECORD, Text("글", "post"), count)])
+        own.step(STEP, count=count)
+    run = report.read(path)
+    assert run is not None
+    assert [[event["count"] for event in step["events"]] for step in run.steps] == [[0, 1], [2, 3]]
+    expected = {"role": "broker", "lane": "2", "kind": "record", "label": {"ko": "글", "en": "post"}}
+    assert run.steps[0]["events"][0].items() >= expected.items()
 
 
 def test_write_error_in_the_report_is_ignored(tmp_path: Path) -> None:

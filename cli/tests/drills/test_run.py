@@ -37,10 +37,10 @@ def test_cluster_is_in_sync_before_and_after_the_drill() -> None:
     assert run.measure("acks", drill) == Outcome(1, True)
     assert drill.done == ["delete the posts"]
     assert drill.reported == [
-        "broker 3 is back in the ISR (watched partitions: 2)",
+        "broker 3 is back in the ISR (partitions: 2)",
         run.texts.RATE.of("en", rate=1.0),
-        "broker 3 left the ISR (watched partitions: 2)",
-        "broker 3 is back in the ISR (watched partitions: 2)",
+        "broker 3 left the ISR (partitions: 2)",
+        "broker 3 is back in the ISR (partitions: 2)",
         run.texts.BACK.en,
     ]
 

@@ -6,12 +6,17 @@ A drill is a failure experiment of the lessons. `DRILLS` has the drills' definit
 import string
 
 import pytest
-from board_cli.drills import texts
+from board_cli.drills import labels, texts
 from board_cli.drills.run import SCRIPTS
 from board_lessons.drills import DRILLS
 from board_lessons.text import Text
 
-SENTENCES = {name: value for name, value in vars(texts).items() if isinstance(value, Text)}
+SENTENCES = {
+    f"{module.__name__}.{name}": value
+    for module in (texts, labels)
+    for name, value in vars(module).items()
+    if isinstance(value, Text)
+}
 
 
 def placeholders(text: str) -> set[str]:
@@ -30,4 +35,4 @@ def test_message_has_the_same_placeholders_in_both_languages(name: str) -> None:
 
 def test_unfilled_placeholder_raises_key_error() -> None:
     with pytest.raises(KeyError):
-        texts.KILL.of("en", name="broker-1")
+        texts.KILL.of("en", broker=1)

@@ -65,16 +65,47 @@ def test_only_changes_between_snapshots_are_reported(
     cluster.report_changes()
     cluster.report_changes()
     assert reported == []
+    cluster.expect_failure(1)
     cluster.report_changes()
     assert reported == [
         "broker 1 does not answer",
-        "leader 1 → 2: article-topic-0, article-topic-1",
-        "broker 1 left the ISR (watched partitions: 2)",
+        "broker 2 takes over from broker 1 as the leader of article-topic-0, article-topic-1",
+        "broker 1 left the ISR (partitions: 2)",
     ]
     reported.clear()
     cluster.report_changes()
     assert reported[0] == "broker 1 answers again"
-    assert reported[-1] == "broker 1 is back in the ISR (watched partitions: 2)"
+    assert reported[-1] == "broker 1 is back in the ISR (partitions: 2)"
+
+
+UP, MISSED = seen(ALL, {PARTITION: IN_SYNC}), seen((2, 3), {PARTITION: IN_SYNC})
+AWAY_AND_BACK = ["broker 1 does not answer", "broker 1 answers again"]
+
+
+@pytest.mark.parametrize(
+    ("snapshots", "is_touched", "expected"),
+    [
+        ((UP, MISSED, UP, MISSED, UP), False, []),
+        ((MISSED, UP), False, []),
+        ((UP, SILENT, UP), False, []),
+        ((UP, MISSED, MISSED, MISSED, UP), False, AWAY_AND_BACK),
+        ((UP, MISSED, UP, MISSED, UP), True, AWAY_AND_BACK),  # After its return it counts as untouched again.
+    ],
+)
+def test_untouched_broker_is_reported_only_after_two_misses_in_a_row(
+    cluster: ClusterView,
+    monkeypatch: pytest.MonkeyPatch,
+    reported: list[str],
+    snapshots: tuple[Cluster, ...],
+    is_touched: bool,
+    expected: list[str],
+) -> None:
+    show(cluster, monkeypatch, *snapshots)
+    if is_touched:
+        cluster.expect_failure(1)
+    for _ in snapshots:
+        cluster.report_changes()
+    assert reported == expected
 
 
 def test_leader_changes_of_other_topics_are_not_reported(
@@ -84,16 +115,16 @@ def test_leader_changes_of_other_topics_are_not_reported(
     show(cluster, monkeypatch, before, after)
     cluster.report_changes()
     cluster.report_changes()
-    assert reported == ["broker 1 left the ISR (watched partitions: 50)"]
+    assert reported == ["broker 1 left the ISR (partitions: 50)"]
 
 
 def test_unreachable_cluster_is_reported_once_and_changes_follow_its_return(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
 ) -> None:
-    show(cluster, monkeypatch, seen((1,), {PARTITION: IN_SYNC}), SILENT, SILENT, seen((1,), {PARTITION: (None, ALL)}))
+    show(cluster, monkeypatch, seen(ALL, {PARTITION: IN_SYNC}), SILENT, SILENT, seen(ALL, {PARTITION: (None, ALL)}))
     for _ in range(4):
         cluster.report_changes()
-    assert reported == ["no broker answers", "a broker answers again", "leader 1 → –: article-topic-0"]
+    assert reported == ["no broker answers", "a broker answers again", "no broker leads article-topic-0"]
 
 
 def test_new_controller_is_reported_after_a_period_without_one(
@@ -105,7 +136,7 @@ def test_new_controller_is_reported_after_a_period_without_one(
     cluster.report_changes()
     assert cluster.report_changes().quorum is None
     cluster.report_changes()
-    assert reported == ["controller 1 → 3, epoch 5"]
+    assert reported == ["controller 3 takes over from controller 1 (epoch 5)"]
 
 
 @pytest.mark.parametrize(

@@ -9,14 +9,16 @@ the cluster: on timeout, its `poll_until` returns None and its `watch` raises. `
 
 import time
 
+from board_lessons.events import Event, Kind
 from board_lessons.facts import say
 from board_lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
-from board_cli.drills import playground, texts
+from board_cli.drills import labels, observers, playground, texts
 from board_cli.drills.direct import PARTITION, DirectWriting, has_enough_replicas
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.posting import Posting
+from board_cli.drills.step_events import CLIENT
 from board_cli.drills.view import has_left_isr
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -39,12 +41,15 @@ STOPS, HARDLY_STOPS, LOSES = range(3)  # When a leader dies, writes stop for lon
 
 def leader_dies(drill: Drill) -> Outcome:
     if drill.replicas > 1:
+        drill.draw_roles(TOPIC)
         with drill.posting() as posting:
             return _kill_leader(drill, TOPIC, posting)
     # One replica was asked for. The board's topics have three, so the drill writes directly to a topic that has only one.
     servers = drill.layout.bootstrap_servers
     topic = playground.ensure(servers, drill.replicas)
+    drill.draw_roles(topic)
     with DirectWriting(servers, topic, drill.view.ends(topic)[topic, PARTITION]) as writing:
+        drill.picture.count(*writing.counters())
         return _kill_leader(drill, topic, writing)
 
 
@@ -100,6 +105,7 @@ UNTIL_IT_IS_BACK, UNTIL_IT_HAS_LEFT, NOT_NOTICED = range(3)  # How long a hangin
 
 
 def follower_falls_behind(drill: Drill) -> Outcome:
+    drill.draw_roles(TOPIC)
     with drill.posting() as posting:
         follower = drill.follower()
         with drill.suspended(follower):
@@ -127,6 +133,7 @@ def no_majority(drill: Drill) -> Outcome:
     minimum_holds, minimum_facts = _try_minimum(drill)
     drill.in_sync()
     drill.report(texts.TWO_HANG)
+    drill.draw_roles(TOPIC)
     first, second, *_ = drill.layout.membership.controllers
     with drill.posting() as posting:
         with drill.suspended(first, second):
@@ -147,6 +154,7 @@ def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
     """
     servers = drill.layout.bootstrap_servers
     topics = {2: playground.ensure(servers, drill.replicas), 3: playground.ensure_strict(servers)}  # By min.insync.replicas.
+    drill.draw_roles(topics[3])
     victim = drill.follower(topics[3])
     drill.report(texts.ONE_IS_AWAY)
     with drill.killed(victim):
@@ -158,6 +166,9 @@ def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
         facts = {f"minimum_{minimum}": "OK" if is_accepted[minimum] else "NOT_ENOUGH_REPLICAS" for minimum in (3, 2)}
         for name, value in facts.items():
             drill.report(Text(say(name, value, "ko"), say(name, value, "en")))  # `say` turns a measurement into a sentence.
+        for minimum, accepted in is_accepted.items():
+            kind, label = (Kind.DONE, labels.MINIMUM_MET) if accepted else (Kind.FAILED, labels.MINIMUM_MISSED)
+            drill.picture.draw(Event(CLIENT, kind, labels.filled(label, minimum=minimum)))
     return is_accepted[2] and not is_accepted[3], facts
 
 
@@ -172,6 +183,7 @@ CLUSTER_STOPS, OTHERS_ELECT, ALL_RESTART = range(3)  # What the other brokers do
 
 
 def controller_dies(drill: Drill) -> Outcome:
+    drill.picture.follow(observers.controllers(), observers.offline, chart=labels.CONTROLLERS)
     old_quorum = drill.view.watch(lambda snapshot: snapshot.quorum is not None, SHORT_SECONDS, "a controller is active").quorum
     assert old_quorum is not None
     others = [drill.layout.broker_name(node) for node in drill.layout.broker_ids if node != old_quorum.leader]
@@ -215,6 +227,7 @@ def coordinator_dies(drill: Drill) -> Outcome:
     def is_taken_over(snapshot: Cluster) -> bool:
         return GROUP in snapshot.groups and snapshot.groups[GROUP].coordinator != victim
 
+    drill.picture.follow(observers.coordinator(GROUP), observers.offline)
     with drill.posting() as posting:
         # On a new board the group has no offsets yet, so wait until it has committed some of these posts.
         baseline = drill.view.watch(
@@ -248,6 +261,7 @@ SILENT_EACH_TIME, HARDLY_NOTICED, SOME_REFUSED = range(3)  # What users notice o
 
 
 def rolling_restart(drill: Drill) -> Outcome:
+    drill.draw_roles(TOPIC)
     with drill.posting() as posting:
         for broker_id in drill.layout.broker_ids:
             drill.restart(broker_id)
@@ -266,6 +280,7 @@ BELOW_10, FROM_10_TO_50, ABOVE_50 = range(3)  # Accepted posts per second, under
 
 
 def busy_and_broken(drill: Drill) -> Outcome:
+    drill.draw_roles(TOPIC)
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
         has_successor, _leaders = _kill_and_watch(drill, TOPIC, posting)

@@ -10,13 +10,15 @@ import signal
 import statistics
 from collections.abc import Collection, Mapping, Sequence
 
+from board_lessons.events import Event, Kind, Lane, Role
 from confluent_kafka import OFFSET_STORED
 
 from board_cli.clients.api import NoResponse, Refused
-from board_cli.drills import texts
+from board_cli.drills import labels, observers, texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.people import People
 from board_cli.drills.process_log import ProcessLog
+from board_cli.drills.step_events import ARTICLE, partition_lane
 from board_cli.drills.tail import Place, Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -35,11 +37,14 @@ REFUSED, NEVER_READ, READ_LATER = range(3)  # What becomes of the posts that are
 
 def popular_stops(drill: Drill) -> Outcome:
     people = drill.people()
+    _draw_owners(drill, GROUP)
     with drill.tail(TOPIC) as tail, drill.held(WORKER):
         log = drill.log_of(WORKER)
         posts, refused = _post(people)
         drill.report(texts.POSTS_TAKEN, taken=len(posts), refused=refused)
+        drill.picture.draw(Event(ARTICLE, Kind.WRITE, labels.filled(labels.POSTS, count=len(posts))))
         records = tail.of(posts, len(posts))
+        drill.picture.draw(Event(Lane(Role.TOPIC, TOPIC), Kind.RECORD, labels.filled(labels.RECORDS, count=len(records))))
         lag = drill.view.known_lag(GROUP)
         drill.report(texts.GROUP_LAG, group=GROUP, lag=lag)
     if len(records) < len(posts):
@@ -49,6 +54,12 @@ def popular_stops(drill: Drill) -> Outcome:
     drill.report(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read_count)
     answer = after_stop(taken=len(posts), refused=refused, read=read_count)
     return Outcome(answer, answer == READ_LATER, {"taken": len(posts), "refused": refused, "lag": lag, "read_later": read_count})
+
+
+def _draw_owners(drill: Drill, *groups: str) -> None:
+    """Begin a timeline with a lane for each group, which shows the partitions of its consumer."""
+    drill.picture.follow(*(observers.owners(drill.picture, group, TOPIC) for group in groups), chart=labels.OWNERS)
+    drill.view.snapshot()
 
 
 def _post(people: People) -> tuple[set[str], int]:
@@ -96,21 +107,22 @@ def popular_is_killed(drill: Drill) -> Outcome:
     """
     people, ends = drill.people(), drill.view.ends(TOPIC)
     places = sorted(ends)
+    _draw_owners(drill, GROUP)
     with drill.tail_from(ends) as tail:
-        old_records = _post_into(people, tail, places)
+        old_records = _post_into(drill, people, tail, places)
         if _wait_until_read(drill, list(old_records.values())) < len(old_records):
             raise CliError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
         with drill.held(WORKER, signal.SIGKILL):
             log = drill.log_of(WORKER)
-            new_records = _post_into(people, tail, places)
+            new_records = _post_into(drill, people, tail, places)
             committed = {place: drill.view.committed(GROUP, place) for place in places}
             ends = drill.view.ends(TOPIC)
             for place in places:
-                drill.report(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
+                drill.report(texts.GROUP_STANDS, group=GROUP, partition=_name(place), committed=committed[place], end=ends[place])
             newcomer = _where_a_newcomer_begins(drill, places)
     starts = _wait_for_offsets(log, places)
     for place in places:
-        drill.report(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=starts[place])
+        drill.report(texts.GROUP_CONTINUES, group=GROUP, partition=_name(place), offset=starts[place])
     answers = {after_kill(committed=committed[place], missed=new_records[place].offset, began=starts[place]) for place in places}
     answer = answers.pop() if len(answers) == 1 else None  # No answer fits if the partitions disagree.
     # The newcomer must begin after the record that was read before the kill, and must not skip the first one after the kill.
@@ -120,15 +132,24 @@ def popular_is_killed(drill: Drill) -> Outcome:
     return Outcome(answer, answer == WHERE_IT_WAS and is_kept, facts)
 
 
-def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
+def _name(place: Place) -> str:
+    return f"{place[0]}-{place[1]}"
+
+
+def _post_into(drill: Drill, people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
     """Post until every partition has a new record, and return the first record of each."""
     first_records: dict[Place, Record] = {}
+    last_offsets: dict[Place, int] = {}
     for _ in range(TRIES_MAX * len(places)):
         records = tail.of({people.post()}, 1)
         if not records:
             break
         first_records.setdefault(records[0].place, records[0])
+        last_offsets[records[0].place] = records[0].offset
         if len(first_records) == len(places):
+            for place, record in first_records.items():
+                offsets = "–".join(map(str, sorted({record.offset, last_offsets[place]})))
+                drill.picture.draw(Event(partition_lane(*place), Kind.RECORD, labels.filled(labels.POSTS_AT, offsets=offsets)))
             return first_records
     raise CliError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
 
@@ -138,8 +159,8 @@ def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Pl
     with Tail(drill.layout.bootstrap_servers, dict.fromkeys(places, OFFSET_STORED), GROUP) as tail:
         tail.read_to_the_end(SHORT_SECONDS)
     first_offsets = {record.place: record.offset for record in reversed(tail.records)}  # The earliest offset wins.
-    for (_, partition), offset in sorted(first_offsets.items()):
-        drill.report(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
+    for place, offset in sorted(first_offsets.items()):
+        drill.report(texts.NEWCOMER_BEGINS, partition=_name(place), offset=offset)
     return first_offsets
 
 
@@ -158,9 +179,12 @@ STOPS_TOO, GETS_SLOWER, CONTINUES = range(3)  # What one group does while anothe
 def one_group_stops(drill: Drill) -> Outcome:
     """Compare how long posts take until read-view shows them, before and while the other group is stopped."""
     people = drill.people()
+    _draw_owners(drill, GROUP, OTHER_GROUP)
     delays_before = _seconds_until_shown(people)
+    _draw_posts(drill, delays_before)
     with drill.held(WORKER):
         delays_during = _seconds_until_shown(people)
+        _draw_posts(drill, delays_during)
         lags = {group: drill.view.known_lag(group) for group in (GROUP, OTHER_GROUP)}
         for group, lag in lags.items():
             drill.report(texts.GROUP_LAG, group=group, lag=lag)
@@ -176,6 +200,14 @@ def one_group_stops(drill: Drill) -> Outcome:
 
 def _seconds_until_shown(people: People) -> list[float | None]:
     return [people.seconds_until_shown(people.post(), SHORT_SECONDS) for _ in range(POSTS)]
+
+
+def _draw_posts(drill: Drill, delays: Sequence[float | None]) -> None:
+    shown = sum(delay is not None for delay in delays)
+    drill.picture.draw(
+        Event(ARTICLE, Kind.WRITE, labels.filled(labels.POSTS, count=len(delays))),
+        Event(Lane(Role.GROUP, OTHER_GROUP), Kind.READ, labels.filled(labels.POSTS, count=shown)),
+    )
 
 
 def effect(before: Sequence[float | None], meanwhile: Sequence[float | None]) -> int:

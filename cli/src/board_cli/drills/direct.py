@@ -3,10 +3,13 @@
 import threading
 import time
 
+from board_lessons.events import Event, Kind
 from confluent_kafka import KafkaError, Message, Producer
 
 from board_cli.deployment import kafka_clients
-from board_cli.drills import texts
+from board_cli.drills import labels, texts
+from board_cli.drills.picture import Counter
+from board_cli.drills.step_events import CLIENT
 from board_cli.drills.tail import Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -84,6 +87,13 @@ class DirectWriting:
     def __exit__(self, *_: object) -> None:
         self._stop.set()
         self._thread.join()
+
+    def counters(self) -> list[Counter]:
+        """Return the counts for the drill's timeline."""
+        return [
+            Counter(Event(CLIENT, Kind.DONE, labels.ACKNOWLEDGED), lambda: self.taken, is_due=self._thread.is_alive),
+            Counter(Event(CLIENT, Kind.FAILED, labels.REFUSED), lambda: self.refused),
+        ]
 
     def wait_for_next(self, timeout_seconds: float) -> bool:
         """Wait for another acknowledgement. Return False on timeout."""

@@ -18,10 +18,11 @@ from tinykraft_cluster.values import Cluster
 from board_cli.clients.api import NoResponse, Refused
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.deployment.state import ProcessState
-from board_cli.drills import texts
+from board_cli.drills import labels, observers, step_events, texts
 from board_cli.drills.direct import DirectWriting
 from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.people import People
+from board_cli.drills.picture import Picture
 from board_cli.drills.posting import INTERVAL_SECONDS, Posting
 from board_cli.drills.process_log import ProcessLog
 from board_cli.drills.processes import Processes, SupervisedProcesses, running_pid
@@ -69,6 +70,8 @@ class Drill:
         self.layout = layout
         self.replicas = replicas  # The replication factor of the topic under test: 3, or 1 for the experiment topic SINGLE.
         self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
+        self.picture = Picture(lock.report.draw)
+        self.view.on_snapshot = self.picture.see
         self._is_watched = is_watched
         self._terminal, self._language = terminal, language
         self.processes = processes or SupervisedProcesses(layout, lock.journal)
@@ -77,9 +80,19 @@ class Drill:
         self._began = time.monotonic()
 
     def report(self, text: Text, **values: object) -> None:
-        """Print one step with its time, and add it to the report that the web pages read."""
+        """Print one step with its time, and add it and its events to the report that the web pages read."""
         self._terminal.say(f"{time.monotonic() - self._began:6.1f} s  {text.of(self._language, **values)}")
         self._report_file.step(text, **values)
+        self.picture.draw(*step_events.of_step(text, values))
+        is_fault = text in (texts.KILL, texts.TERMINATE, texts.SUSPEND)
+        if is_fault and (broker_id := step_events.broker_id_of(values["name"])) is not None:
+            self.view.expect_failure(broker_id)
+
+    def draw_roles(self, topic: str, partition: int = 0) -> None:
+        """Begin a timeline with a lane for each broker, which shows its role in this partition."""
+        chart = labels.filled(labels.ROLES_IN, partition=f"{topic}-{partition}")
+        self.picture.follow(observers.roles(topic, partition), observers.offline, chart=chart)
+        self.view.snapshot()
 
     def linger(self) -> None:
         """Pause if a user is watching, because a failover is over before anybody can find it in the page's cluster diagram."""
@@ -109,7 +122,9 @@ class Drill:
 
     def posting(self, writers: int = 1, interval_seconds: float = INTERVAL_SECONDS) -> Posting:
         """Return a context manager during which simulated users post continuously."""
-        return Posting(self.people(writers), interval_seconds)
+        posting = Posting(self.people(writers), interval_seconds)
+        self.picture.count(*posting.counters())
+        return posting
 
     def tail(self, *topics: str) -> Tail:
         """Return a reader of the records that these topics get from now on."""
@@ -209,6 +224,7 @@ class Drill:
         """Wait for recovery. Return the accepted ("taken"), refused and lost writes, and their longest delay ("silence")."""
         self.in_sync()
         lost = writing.lost(BACK_SECONDS)
+        self.picture.count()  # Draws the last counts.
         self.report(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
         silence = round(writing.silence_seconds, 2)
         self.report(FACTS["silence_seconds"], value=silence)

@@ -6,7 +6,7 @@ lesson's statement holds, measurements)`. `drill.view` polls the cluster, and `d
 
 from tinykraft_cluster.values import Cluster
 
-from board_cli.drills import texts
+from board_cli.drills import labels, observers, texts
 from board_cli.drills.drill import SHORT_SECONDS, Drill, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -22,6 +22,8 @@ AT_ONCE, AFTER_REASSIGNMENT, NEVER = range(3)  # Indexes of the answers in `boar
 def new_broker(drill: Drill) -> Outcome:
     cluster = drill.processes.cluster()
     broker_id = brokers.free_id(drill.layout)
+    drill.picture.follow(observers.replicas(), chart=labels.REPLICAS_OF_BOARD)
+    drill.view.snapshot()
     with drill.posting() as posting:
         drill.report(texts.ADD_BROKER, broker=broker_id)
         # The broker is marked for removal at once, so the supervisor (`./board up`) removes it even if this drill fails.
@@ -31,7 +33,7 @@ def new_broker(drill: Drill) -> Outcome:
             raise CliError(f"no post arrived within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
         drill.view.poll_until(lambda snapshot: _counts_of(snapshot, broker_id)[0] > 0, EMPTY_SECONDS)  # Expected to time out.
         old_count, _ = _report_counts(drill, broker_id)
-        drill.report(texts.REBALANCE)
+        drill.report(texts.REBALANCE, broker=broker_id)
         cluster.move_replicas(*REBALANCE)
         drill.view.skip_changes()
         new_count, leaders = _report_counts(drill, broker_id)

@@ -9,17 +9,20 @@ again. So it is never less than the time between two writes.
 import threading
 import time
 import uuid
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from functools import partial
 from itertools import pairwise
 
+from board_lessons.events import Event, Kind, Lane, Role
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import CLASSIC, CONSUMER, Cluster
 from tinykraft_wire.client.offers import offers_consumer_groups
 
 from board_cli.deployment import kafka_clients
-from board_cli.drills import playground, texts
+from board_cli.drills import labels, observers, playground, texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -46,7 +49,10 @@ class Member:
     """A context manager that runs one consumer in a thread. Each protocol has its own group."""
 
     def __init__(self, bootstrap_servers: str, topic: str, name: str, protocol: str = CLASSIC) -> None:
-        self.name = name
+        self.name, self.protocol = name, protocol
+        self.lane = Lane(Role.CONSUMER, name)
+        self.partitions: frozenset[tuple[str, int]] = frozenset()
+        self.on_change: Callable[[], None] = lambda: None  # Called in its thread when it gets or loses partitions.
         self.values: list[bytes] = []
         self.read_at: list[float] = []  # When it read each record.
         self.revoked_at: list[float] = []  # When each partition was taken from it.
@@ -58,7 +64,7 @@ class Member:
         )
         common = {setting: value for setting, value in settings.items() if setting not in CLASSIC_SETTINGS}
         self._consumer = Consumer((common | CLASSIC_SETTINGS) if protocol == CLASSIC else common)
-        self._consumer.subscribe([topic], on_revoke=self._revoked)
+        self._consumer.subscribe([topic], on_assign=self._assigned, on_revoke=self._revoked)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -70,8 +76,14 @@ class Member:
         self._stop.set()
         self._thread.join()
 
+    def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self.partitions |= {(partition.topic, partition.partition) for partition in partitions}
+        self.on_change()
+
     def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         self.revoked_at += [time.monotonic()] * len(partitions)
+        self.partitions -= {(partition.topic, partition.partition) for partition in partitions}
+        self.on_change()
 
     def _run(self) -> None:
         while not self._stop.is_set():
@@ -102,10 +114,14 @@ def four_consumers(drill: Drill) -> Outcome:
         for protocol in teams:
             stack.callback(_delete_group, servers, GROUPS[protocol])
 
-        def grow(size: int) -> Shares:  # Starts members until each group has `size`, and waits for the rebalance.
+        def grow(size: int, *, is_drawn: bool = False) -> Shares:
+            """Start members until each group has `size`, and wait for the rebalance."""
             for protocol, members in teams.items():
                 while len(members) < size:
                     members.append(stack.enter_context(Member(servers, topic, f"consumer-{len(members) + 1}", protocol)))
+                if is_drawn:
+                    _draw(drill, members[-1], Event(members[-1].lane, Kind.NOTE, labels.STARTED))
+                    _draw_partitions(drill, members[-1:])
             return _wait_for_shares(drill, teams)
 
         with _ticking(servers, topic):
@@ -113,12 +129,18 @@ def four_consumers(drill: Drill) -> Outcome:
             teams = {protocol: teams[protocol] for protocol in initial_shares}  # Drops a group that has refused all its members.
             if CONSUMER not in teams:
                 drill.report(texts.ONLY_CLASSIC)
+            _draw_partitions(drill, [member for members in teams.values() for member in members])
             drill.report(texts.FOURTH_JOINS, milliseconds=TICK_MS)
             began = time.monotonic()
-            shares = grow(PARTITIONS + 1)
+            shares = grow(PARTITIONS + 1, is_drawn=True)
             pauses = _pauses(drill, teams, shares, began)
         new_values = _write(servers, topic)
         reads_by_group = [_wait_until_read(members, new_values) for members in teams.values()]
+        for members, reads in zip(teams.values(), reads_by_group, strict=True):
+            for member, values in zip(members, reads, strict=True):
+                member.on_change = lambda: None  # The rebalances when the members leave are no part of the experiment.
+                kind = Kind.READ if values else Kind.NOTE
+                _draw(drill, member, Event(member.lane, kind, labels.filled(labels.RECORDS, count=len(values))))
     read_by_each = " + ".join(str(len(values)) for values in reads_by_group[-1])  # The report shows only the last group.
     drill.report(texts.RECORDS_READ, written=len(new_values), read=read_by_each)
     answers = {use_of_last(list(shares[name].values()), refused=team[-1].is_refused) for name, team in teams.items()}
@@ -136,6 +158,23 @@ def four_consumers(drill: Drill) -> Outcome:
     }
     is_divided = all(sum(counts.values()) == PARTITIONS for counts in shares.values())
     return Outcome(answer, answer == IDLES and is_divided and not read_twice and not unread, facts)
+
+
+def _draw(drill: Drill, member: Member, *events: Event) -> None:
+    """Draw in the timeline of the member's group."""
+    chart = labels.filled(labels.GROUP_WITH, protocol=member.protocol)
+    drill.picture.draw(*(replace(event, chart=chart) for event in events))
+
+
+def _draw_partitions(drill: Drill, members: Sequence[Member]) -> None:
+    """Draw the partitions of these members now, and whenever they change."""
+
+    def draw(member: Member) -> None:
+        _draw(drill, member, *observers.assigned(member.lane, member.partitions))
+
+    for member in members:
+        member.on_change = partial(draw, member)
+        member.on_change()
 
 
 def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tuple[int, int]:

@@ -60,6 +60,7 @@ BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)  # Indexes of the answers i
 def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options: str) -> Outcome:
     """Move one broker after the other, in the order of `tinykraft migrate check`. Open segments reveal if files are replaced."""
     moves = []
+    drill.draw_roles(TOPIC)
     with drill.posting() as posting, ExitStack() as stack:
         segments = {path: stack.enter_context(path.open("rb")) for path in _segments(drill)}
         while unmoved_ids := check(drill, *options):

@@ -3,9 +3,13 @@
 import threading
 import time
 
+from board_lessons.events import Event, Kind, Lane, Role
+
 from board_cli.clients.api import Board, NoResponse, Refused
-from board_cli.drills import texts
+from board_cli.drills import labels, texts
 from board_cli.drills.people import TITLE, People
+from board_cli.drills.picture import Counter
+from board_cli.drills.step_events import ARTICLE
 from board_cli.waiting import wait_until
 
 INTERVAL_SECONDS = 0.2
@@ -46,6 +50,15 @@ class Posting:
     def waiting(self) -> int:
         """The number of accepted posts that are not visible yet."""
         return len(self._waiting)
+
+    def counters(self) -> list[Counter]:
+        """Return the counts for the drill's timeline."""
+        reader = Lane(Role.GROUP, "read-view")
+        return [
+            Counter(Event(ARTICLE, Kind.WRITE, labels.ACCEPTED), lambda: self.taken),
+            Counter(Event(ARTICLE, Kind.FAILED, labels.REFUSED), lambda: self.refused),
+            Counter(Event(reader, Kind.READ, labels.DELIVERED), lambda: self.shown, is_due=lambda: self.waiting > 0),
+        ]
 
     def longest_wait(self, began: float, ended: float) -> float:
         """Return the longest delay until a post was visible, of the posts written between these times of time.monotonic()."""

@@ -10,14 +10,16 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
+from board_lessons.events import Event, Kind, Lane, Role
 from confluent_kafka import ElectionType, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import Cluster, Partition
 
 from board_cli.deployment import kafka_clients
-from board_cli.drills import playground, texts
+from board_cli.drills import labels, playground, texts
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
+from board_cli.drills.step_events import CLIENT
 from board_cli.drills.view import has_left_isr
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -36,10 +38,12 @@ def one_address(drill: Drill) -> Outcome:
     partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
     non_leader = next(node for node in drill.layout.broker_ids if node != partition.leader)
     address = drill.layout.broker_address(non_leader)
+    drill.draw_roles(topic, partition.index)
+    drill.picture.draw(Event(CLIENT, Kind.NOTE, labels.filled(labels.KNOWS_ONLY, broker=non_leader)))
     drill.report(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
     brokers = writer.known_brokers()
-    drill.report(texts.ADDRESSES_LEARNED, brokers=", ".join(map(str, brokers)))
+    drill.report(texts.ADDRESSES_LEARNED, broker=non_leader, brokers=", ".join(map(str, brokers)))
     seconds_with_one = writer.write(b"one address")
     if seconds_with_one is None:  # Try all addresses, to tell a missing address from a broken cluster.
         seconds_with_all = Writer(drill.layout.bootstrap_servers, topic, partition.index).write(b"all")
@@ -91,6 +95,8 @@ def three_copies(drill: Drill) -> Outcome:
     """Look for a record in the files of each broker."""
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     text = f"record {uuid.uuid4()}"
+    drill.draw_roles(topic)
+    drill.picture.draw(Event(CLIENT, Kind.WRITE, labels.RECORD))
     if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
         raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     drill.report(texts.RECORD_WRITTEN, value=text, topic=topic)
@@ -131,6 +137,7 @@ def acks(drill: Drill) -> Outcome:
     writers = {name: Writer(servers, topic, 0, name) for name in ACKS}
     for writer in writers.values():
         writer.write(b"connected")  # Connects now, so that the measured write does not include that time.
+    drill.draw_roles(topic)
     follower = drill.follower(topic)
     durations: dict[str, float | None] = {}
     has_left = False
@@ -138,6 +145,8 @@ def acks(drill: Drill) -> Outcome:
     # The order matters: the pool waits for its writers on exit, so the broker must be resumed first.
     with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(follower):
         drill.report(texts.THREE_WRITES, partition=f"{topic}-0")
+        drill.picture.draw(*(Event(Lane(Role.PRODUCER, f"acks={name}"), Kind.WRITE, labels.RECORD) for name in ACKS))
+        drill.picture.draw(*(Event(Lane(Role.PRODUCER, f"acks={name}"), Kind.WAITING, labels.WAITS) for name in ACKS[1:]))
         futures = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
         for future in as_completed(futures):
             name = futures[future]

@@ -9,9 +9,13 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 
-from board_cli.drills import texts
+from board_lessons.events import Event, Kind, Lane, Role
+from board_lessons.text import Text
+
+from board_cli.drills import labels, texts
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.people import TITLE
+from board_cli.drills.step_events import ARTICLE, partition_lane, stored
 from board_cli.drills.tail import Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -19,6 +23,7 @@ from board_cli.services import BUILT_IN_GROUPS
 from board_cli.waiting import attempts
 
 COMMENT_TOPIC = "comment-topic"
+CONSUMER = Lane(Role.CONSUMER, "client")  # The drill's own consumer.
 READER = "popular"  # The service that ranks popular posts.
 POSTS = 6
 LIKERS = 5
@@ -31,8 +36,10 @@ CALLED, READ_DATABASE, READ_EVENT = range(3)  # How READER learns of a post: an 
 def one_post(drill: Drill) -> Outcome:
     """Follow a post to its consumers, and check that `popular` learned of it neither by HTTP nor from the database."""
     people, log = drill.people(), drill.log_of(READER)
+    drill.picture.chart = labels.OFFSETS
     with drill.tail(TOPIC) as tail:
         began, began_at = time.monotonic(), time.time()  # Wall-clock time is needed to compare with the record's timestamp.
+        drill.picture.draw(Event(ARTICLE, Kind.WRITE, labels.POST))
         article_id, request_id = people.post_with_request_id()
         drill.report(texts.POST_TAKEN, milliseconds=_milliseconds(began))
         records = tail.of({article_id}, 1)
@@ -77,11 +84,15 @@ ARTICLE_TOPIC_GROWS, COMMENT_TOPIC_GROWS, BOTH_GROW = range(3)  # Which topics g
 
 def one_comment(drill: Drill) -> Outcome:
     people = drill.people()
-    with drill.tail(TOPIC, COMMENT_TOPIC) as tail:
+    topics = {topic: Lane(Role.TOPIC, topic) for topic in (TOPIC, COMMENT_TOPIC)}
+    drill.picture.chart = labels.OFFSETS
+    with drill.tail(*topics) as tail:
+        drill.picture.draw(Event(ARTICLE, Kind.WRITE, labels.POST), *(Event(lane, Kind.WORKING) for lane in topics.values()))
         article_id = people.post()
-        tail.of({article_id}, 1)
+        drill.picture.draw(*(stored(record, labels.POST, topics[record.topic]) for record in tail.of({article_id}, 1)))
         drill.report(texts.POST_TO_COMMENT_ON)
         drill.linger()
+        drill.picture.draw(Event(Lane(Role.PRODUCER, "comment"), Kind.WRITE, labels.COMMENT))
         people.board.create_comment(article_id, TITLE, people.ids[0])
         drill.report(texts.COMMENT_TAKEN)
         tail.of({article_id}, 2)  # The post's record and the comment's.
@@ -89,6 +100,7 @@ def one_comment(drill: Drill) -> Outcome:
     records = tail.of({article_id})[1:]  # The first record is the post's own creation.
     for record in records:
         drill.report(texts.RECORD, record=record, type=record.event["type"])
+        drill.picture.draw(stored(record, labels.COMMENT, topics[record.topic]))
     drill.linger()
     answer = grown({record.topic for record in records})
     counts = Counter(record.topic for record in records)
@@ -109,7 +121,10 @@ INTO_ONE, COPIED, SPREAD = range(3)  # New posts go to one partition, are copied
 def six_posts(drill: Drill) -> Outcome:
     people = drill.people()
     posts: set[str] = set()
-    with drill.tail(TOPIC) as tail:
+    ends = drill.view.ends(TOPIC)
+    drill.picture.chart = labels.OFFSETS
+    drill.picture.draw(*(Event(partition_lane(*place), Kind.WORKING) for place in ends))
+    with drill.tail_from(ends) as tail:
         for _ in range(ROUNDS_MAX):
             posts |= {people.post() for _ in range(POSTS)}
             records = tail.of(posts, len(posts))
@@ -117,12 +132,20 @@ def six_posts(drill: Drill) -> Outcome:
                 break
         tail.read(SETTLE_SECONDS)
     records = tail.of(posts)
+    for number, post in enumerate(sorted(posts, key=int), start=1):  # Ids grow with time.
+        label = labels.filled(labels.NUMBERED_POST, number=number)
+        drill.picture.draw(*(event for record in records if record.key == post for event in _sent(record, label)))
     counts = Counter(record.partition for record in records)
     for partition, count in sorted(counts.items()):
-        drill.report(texts.POSTS_IN_PARTITION, partition=partition, count=count)
+        drill.report(texts.POSTS_IN_PARTITION, partition=f"{TOPIC}-{partition}", count=count)
     drill.linger()
     answer = placement(posts, records)
     return Outcome(answer, answer == SPREAD, {"posts": len(posts), "records": len(records), "partitions": len(counts)})
+
+
+def _sent(record: Record, label: Text) -> tuple[Event, Event]:
+    """Return the marks of the article service's write, and of its record."""
+    return Event(ARTICLE, Kind.WRITE, label, at=record.written), stored(record, label)
 
 
 def placement(posts: Collection[str], records: Sequence[Record]) -> int:
@@ -141,19 +164,25 @@ Like = tuple[str, int]  # The post's id, and its number of likes after this one.
 def likes_in_turn(drill: Drill) -> Outcome:
     """Like two posts alternately, and compare the order of the writes with the order in which a consumer reads them."""
     people = drill.people(LIKERS)
+    drill.picture.chart = labels.LIKES
     with drill.tail(TOPIC) as tail:
         posts = _in_different_partitions(tail, people.post)
         starts = drill.view.ends(TOPIC)
-        for liker in people.ids:
+        names = dict(zip(posts, "AB", strict=True))  # The report writes "A1 B1 A2": the post, and the number of its like.
+        for number, liker in enumerate(people.ids, start=1):
             for article_id in posts:
+                drill.picture.draw(Event(ARTICLE, Kind.WRITE, labels.plain(f"{names[article_id]}{number}")))
                 people.board.like(article_id, liker, liked=True)
         drill.report(texts.LIKES_TAKEN, count=LIKERS * len(posts))
         tail.of(posts, len(posts) * (1 + LIKERS))  # Each post has a record for its creation, and one for each like.
     likes_written = [(article_id, number) for number in range(1, LIKERS + 1) for article_id in posts]
     # A second consumer reads the complete log, because the first one gets each like as it arrives and so shows the write order.
     with drill.tail_from(starts) as reader:
-        likes_read = [(record.key, int(record.event["data"]["like_count"])) for record in reader.of(posts, len(likes_written))]
-    names = dict(zip(posts, "AB", strict=True))  # The report writes "A1 B1 A2": the post, and the number of its like.
+        records = reader.of(posts, len(likes_written))
+    likes_read = [(record.key, int(record.event["data"]["like_count"])) for record in records]
+    marks = [labels.plain(f"{names[key]}{number}") for key, number in likes_read]
+    drill.picture.draw(*map(stored, records, marks))
+    drill.picture.draw(*(Event(CONSUMER, Kind.READ, mark) for mark in marks))
     answer = order_of(likes_written, likes_read)
     orders = {"order_written": likes_written, "order": likes_read}
     facts = {name: " ".join(f"{names[key]}{number}" for key, number in likes) for name, likes in orders.items()}
@@ -201,8 +230,14 @@ def deleted_post(drill: Drill) -> Outcome:
     if len(early_records) < 2 or len(records) < 3:
         raise CliError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
     created, changed, deleted = records
+    names = {created.offset: labels.CREATED, changed.offset: labels.EDITED, deleted.offset: labels.DELETED}
+    drill.picture.chart = labels.OFFSETS
+    drill.picture.draw(*(event for record in records for event in _sent(record, names[record.offset])))
     with drill.tail_from({created.place: created.offset}) as second_tail:
         reread_records = second_tail.of({article_id}, 3)
+    for record in reread_records:
+        label = names[record.offset] if record in records else labels.RECORD
+        drill.picture.draw(Event(CONSUMER, Kind.READ, stored(record, label).label))
     answer = after_deletion(created, changed, reread_records)
     if answer == RECORD_STAYS:
         drill.report(texts.STILL_THERE, record=created)

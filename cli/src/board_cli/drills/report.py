@@ -1,19 +1,25 @@
-"""The report of the latest drill (failure experiment), which the web pages follow: a JSON line per start, step and end."""
+"""The report of the latest drill (failure experiment), which the web pages follow: JSON lines for its start, steps and end.
+
+The events of its timeline have lines of their own, because they also happen between steps.
+"""
 
 import contextlib
 import json
 import secrets
 import time
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from board_lessons.events import Event
 from board_lessons.text import LANGUAGES, Text
 
 from board_cli.files import write_atomically
 
 STEPS_MAX = 200  # Steps beyond this number are not written to the report.
+EVENTS_MAX = 500  # The timeline ends after this many events.
 PROBLEM_CHARACTERS_MAX = 2000
 
 
@@ -25,7 +31,8 @@ class Run:
     replicas: int  # The replication factor of the topic under test.
     began: str
     state: str = "running"  # running | finished | failed
-    # Each step has its seconds since the start of the run, and its text in each language.
+    # Each step has its seconds since the start of the run, its text in each language, and optionally `events`:
+    # those that were drawn from this step until the next.
     steps: list[dict[str, Any]] = field(default_factory=list)
     outcome: dict[str, Any] | None = None  # The fields of the drill's `Outcome`.
     problem: str | None = None
@@ -37,13 +44,20 @@ class Report:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._began = time.monotonic()
-        self._steps = 0
+        self._steps = self._events = 0
 
     def step(self, text: Text, **values: object) -> None:
         self._steps += 1
         if self._steps <= STEPS_MAX:
             seconds = round(time.monotonic() - self._began, 1)
             self._add({"seconds": seconds} | {language: text.of(language, **values) for language in LANGUAGES})
+
+    def draw(self, events: Sequence[Event]) -> None:
+        """Append the events of one moment, all or none of them."""
+        self._events += len(events)
+        if events and self._events <= EVENTS_MAX:
+            seconds, now = time.monotonic() - self._began, time.time()
+            self._add({"events": [_fields(event, seconds - now + (event.at or now)) for event in events]})
 
     def finish(self, outcome: dict[str, Any]) -> None:
         self._add({"state": "finished", "outcome": outcome})
@@ -57,6 +71,12 @@ class Report:
             file.write(json.dumps(line) + "\n")
 
 
+def _fields(event: Event, seconds: float) -> dict[str, Any]:
+    fields = {"seconds": round(seconds, 3), "role": event.lane.role, "lane": event.lane.name, "kind": event.kind}
+    texts = {name: asdict(text) for name, text in (("label", event.label), ("chart", event.chart)) if text is not None}
+    return fields | texts | ({} if event.count is None else {"count": event.count})
+
+
 def begin(path: Path, name: str, *, by: str, replicas: int) -> None:
     """Replace the report of the previous run."""
     run = Run(secrets.token_hex(8), name, by, replicas, datetime.now(UTC).isoformat(timespec="seconds"))
@@ -68,11 +88,17 @@ def read(path: Path) -> Run | None:
     try:
         head, *lines = [json.loads(line) for line in path.read_text("utf-8").split("\n")[:-1]]  # Skips an unfinished last line.
         run = Run(**head)
+        events: list[dict[str, Any]] = []
         for line in lines:
-            if "seconds" in line:  # A step; any other line has the final state.
+            if "seconds" in line:
                 run.steps.append(line)
-            else:
+            elif "events" in line:
+                events += line["events"]
+            else:  # The final state.
                 run = replace(run, **line)
+            if events and run.steps:  # Events before the first step are kept for it.
+                run.steps[-1].setdefault("events", []).extend(events)
+                events = []
     except (FileNotFoundError, ValueError, TypeError):
         return None
     return run

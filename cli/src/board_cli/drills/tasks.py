@@ -22,8 +22,9 @@ from tinykraft_celery.errors import TransportError
 from tinykraft_celery.options import Options
 from tinykraft_cluster.values import Cluster
 
-from board_cli.drills import texts
+from board_cli.drills import observers, texts
 from board_cli.drills.drill import BACK_SECONDS, POLL_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
+from board_cli.drills.step_events import lane_of
 from board_cli.errors import CliError
 from board_cli.waiting import attempts
 
@@ -66,9 +67,12 @@ def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
     with ExitStack() as stack:
         drill.report(texts.WORKERS_START, queue=TASKS)
         workers = {name: stack.enter_context(_worker(command, name, token, steps)) for name in WORKERS}
-        drill.view.watch(
+        snapshot = drill.view.watch(
             lambda snapshot: len(_members(snapshot) - old_members) >= len(WORKERS), BACK_SECONDS, "both workers have joined"
         )
+        # The queue has one partition, which a share group gives to all its members.
+        places = {place for member in snapshot.share_groups[TASKS].members for place in member.assignment}
+        drill.picture.draw(*(event for name in WORKERS for event in observers.assigned(lane_of(name), places)))
         task_worker.send(url, path, token)
         drill.report(texts.TASK_SENT, steps=task_worker.STEPS)
         seen_steps = _follow(drill, steps, KILLED_IN_STEP)

@@ -11,12 +11,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
+from board_lessons.events import Event, Kind
 from confluent_kafka import KafkaException
 from tinykraft_cluster.values import Cluster
 
-from board_cli.drills import playground, texts, worker
+from board_cli.drills import labels, playground, texts, worker
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import SHORT_SECONDS, Drill, Facts, Outcome
+from board_cli.drills.step_events import ORDERS_LOG
 from board_cli.drills.tail import Place, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -49,6 +51,7 @@ def worker_dies(drill: Drill) -> Outcome:
         while_open = _observe(drill, place, first_offset, end=first_offset + len(worker.ORDERS) + 1)  # Plus PLAIN.
         drill.report(texts.WORKER_REPLACED)
         successor = worker.take_over(servers)  # Fences the dead worker, which aborts its transaction.
+        drill.picture.draw(Event(ORDERS_LOG, Kind.WAITING), Event(ORDERS_LOG, Kind.NOTE, labels.ABORTED))
         _observe(drill, place, first_offset, end=while_open.end + 1)  # The abort marker takes one offset.
         retry_offset = worker.write_orders(successor, topic)
         successor.commit_transaction(worker.TIMEOUT_SECONDS)

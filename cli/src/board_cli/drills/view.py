@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from tinykraft_cluster.changes import BrokerStarted, BrokerStopped, Change, ControllerChanged, IsrChanged, LeaderChanged, changes
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoResponse, take_snapshot
-from tinykraft_cluster.values import Cluster
+from tinykraft_cluster.values import Broker, Cluster
 
 from board_cli.deployment import kafka_clients
 from board_cli.drills import playground, texts
@@ -19,6 +19,7 @@ from board_cli.waiting import StallTimeout, attempts
 
 POLL_SECONDS = 0.1
 SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})  # The topics that a snapshot keeps.
+MISSES_MIN = 2  # On a busy machine a healthy broker may miss one snapshot, so it takes this many in a row to be reported.
 KNOWN_SECONDS = 20.0  # How long to wait for a snapshot that has a requested offset or lag.
 Place = tuple[str, int]  # A topic and a partition number.
 T = TypeVar("T")
@@ -30,11 +31,20 @@ class ClusterView:
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
         self._report = report
         self._last: Cluster | None = None  # The last snapshot for which a broker responded.
-        self._silent = False  # Whether no broker responded to the last poll.
+        self._silences = 0  # For how many polls in a row no broker has responded.
+        self._misses: Counter[int] = Counter()  # How many snapshots in a row each broker has missed.
+        self._touched: set[int] = set()
+        self.on_snapshot: Callable[[Cluster], None] = lambda snapshot: None
+
+    def expect_failure(self, broker_id: int) -> None:
+        """Report this broker's next missed snapshot at once, because the drill has ended or suspended it."""
+        self._touched.add(broker_id)
 
     def snapshot(self) -> Cluster:
         """Return a snapshot with only the topics in SHOWN. It is empty if no broker responds."""
-        return self._snapshot_of(self._bootstrap_servers)
+        snapshot = self._snapshot_of(self._bootstrap_servers)
+        self.on_snapshot(snapshot)
+        return snapshot
 
     def all_brokers_agree(self, predicate: Callable[[Cluster], bool]) -> bool:
         """Return whether the predicate holds for each responding broker's snapshot. A resumed broker may have stale metadata."""
@@ -50,18 +60,27 @@ class ClusterView:
 
     def report_changes(self) -> Cluster:
         snapshot = self.snapshot()
-        was_silent = self._silent
-        self._silent = not snapshot.brokers
-        if self._silent != was_silent:
-            self._report(texts.SILENT if self._silent else texts.ANSWERED)
-        if not self._silent:
+        if not snapshot.brokers:
+            self._silences += 1
+            if self._silences == MISSES_MIN:
+                self._report(texts.SILENT)
+        else:
+            if self._silences >= MISSES_MIN:
+                self._report(texts.ANSWERED)
+            self._silences = 0
             # A snapshot during an election has no quorum. Keep the last one, so that the new controller is seen as a change.
             quorum = snapshot.quorum or (self._last.quorum if self._last is not None else None)
-            baseline = replace(snapshot, quorum=quorum)
+            baseline = replace(snapshot, quorum=quorum, brokers=self._without_single_misses(snapshot.brokers))
             if self._last is not None:
                 self._report_all(changes(self._last, baseline))
             self._last = baseline
         return snapshot
+
+    def _without_single_misses(self, brokers: Mapping[int, Broker]) -> dict[int, Broker]:
+        """Count the misses, and return the brokers as if those had responded that are untouched and have missed too few."""
+        self._misses = Counter({node: self._misses[node] + 1 for node, broker in brokers.items() if not broker.answers})
+        excused = {node for node, misses in self._misses.items() if misses < MISSES_MIN} - self._touched
+        return {node: replace(broker, answers=True) if node in excused else broker for node, broker in brokers.items()}
 
     def skip_changes(self) -> None:
         """Forget the last snapshot, so that a newly added broker is not reported as a broker that has recovered."""
@@ -73,9 +92,11 @@ class ClusterView:
         isr_exits: Counter[int] = Counter()
         isr_entries: Counter[int] = Counter()
         for change in new_changes:
-            if isinstance(change, BrokerStopped | BrokerStarted):
-                text = texts.BROKER_STOPPED if isinstance(change, BrokerStopped) else texts.BROKER_STARTED
-                self._report(text, broker=change.node_id)
+            if isinstance(change, BrokerStopped):
+                self._report(texts.BROKER_STOPPED, broker=change.node_id)
+            elif isinstance(change, BrokerStarted):
+                self._touched.discard(change.node_id)
+                self._report(texts.BROKER_STARTED, broker=change.node_id)
             elif isinstance(change, ControllerChanged):
                 self._report(texts.CONTROLLER_CHANGED, before=change.before, after=change.after, epoch=change.epoch_after)
             elif isinstance(change, LeaderChanged) and change.topic == self._topic:
@@ -84,7 +105,8 @@ class ClusterView:
                 isr_exits.update(change.left)
                 isr_entries.update(change.joined)
         for (before, after), partitions in leaders.items():
-            self._report(texts.LEADER_CHANGED, partitions=", ".join(partitions), before=before or "–", after=after or "–")
+            text = texts.LEADER_LOST if after is None else texts.LEADER_ELECTED if before is None else texts.LEADER_CHANGED
+            self._report(text, partitions=", ".join(partitions), before=before, after=after)
         for text, brokers in ((texts.LEFT_ISR, isr_exits), (texts.JOINED_ISR, isr_entries)):
             for broker, count in sorted(brokers.items()):
                 self._report(text, broker=broker, count=count)
