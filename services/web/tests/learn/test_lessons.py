@@ -18,11 +18,13 @@ site. In a page's text, "article -topic -0" is the map's row for partition 0 of 
 """
 
 import re
+from dataclasses import replace
 from typing import Any
 
 import pytest
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
+from board_lessons.text import Text
 from board_web.accounts import admission
 from board_web.learn import control as module
 from private_reading import Reading, reading
@@ -52,9 +54,10 @@ def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -
     page = guest.get("/learn")
     assert "0/19" in page.text and page.text.count("아직") == 19  # Korean: "not yet"
     for lesson in LESSONS:
-        assert f'href="/learn/{lesson.number}"' in page.html and lesson.sentence.ko in page.text
+        assert f'href="/learn/{lesson.number}"' in page.html and DRILLS[lesson.drill].title.ko in page.text
         lesson_page = guest.get(f"/learn/{lesson.number}")
         assert lesson_page.status == 200 and DRILLS[lesson.drill].question.ko in lesson_page.text
+        assert lesson.sentence.ko not in page.text + lesson_page.text
     assert guest.get("/learn/20").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
 
 
@@ -132,6 +135,48 @@ def test_posts_that_remain_are_shown_with_the_command_of_the_deployment(join: An
     assert "To delete them, run docker compose run --rm board drill one-post" in staff.get("/learn/12").text
 
 
+@pytest.mark.full
+def test_lessons_statement_is_shown_only_with_a_result(join: Any, control: ControlPort) -> None:
+    staff, sentence = join("minji", is_staff=True), LESSONS[11].sentence.ko
+    predict_and_start(staff)
+    assert sentence not in staff.get("/learn/12").text + staff.get("/learn").text
+    control.end(1, holds=True)
+    assert f'<h1 id="heading">{sentence}</h1>' in staff.get("/learn/12").html and sentence in staff.get("/learn").text
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("has_button", [True, False])
+def test_background_precedes_the_question_and_details_are_folded_below_the_explanation(
+    join: Any, control: ControlPort, monkeypatch: pytest.MonkeyPatch, has_button: bool
+) -> None:
+    monkeypatch.setitem(DRILLS, "leader-dies", replace(LEADER_DIES, background=Text("TERMS", ""), details=Text("DEPTH", "")))
+    control.offered = ["leader-dies"] if has_button else []
+    staff = join("minji", is_staff=True)
+    text = staff.get("/learn/12").text
+    assert text.index("TERMS") < text.index(LEADER_DIES.question.ko) and "DEPTH" not in text
+    predict_and_start(staff)
+    if has_button:
+        control.end(1, holds=True)
+    page = staff.get("/learn/12")
+    assert page.text.index(LEADER_DIES.why.ko) < page.text.index("DEPTH")
+    assert re.search(r"</summary>\s*<p[^>]*>DEPTH</p>\s*</details>", page.html)
+
+
+@pytest.mark.full
+def test_timeline_is_shown_during_and_after_a_run_whose_steps_have_events(join: Any, control: ControlPort) -> None:
+    staff = join("minji", is_staff=True, language="en")
+    predict_and_start(staff)
+    assert 'class="timeline' not in staff.get("/learn/12").html  # The steps are those of an earlier release.
+    event = {"seconds": 1.2, "role": "broker", "lane": "2", "kind": "down", "label": {"ko": "종료", "en": "<killed>"}}
+    assert control.run is not None
+    control.run["steps"] = [control.run["steps"][0] | {"events": [event]}]
+    cell = r'<td class="is-down begins">\s*<b>&lt;killed&gt;</b>'
+    assert re.search(cell, staff.get("/learn/12").html)
+    control.end(1, holds=True)
+    page = staff.get("/learn/12")
+    assert re.search(cell, page.html) and "broker 2 is killed" in page.text
+
+
 def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     predict_and_start(staff)
@@ -147,11 +192,7 @@ def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, co
     control.end(0, holds=False, taken=3)
     page = staff.get("/learn/12")
     # Korean: "not as you expected", "it stops for about 9 s", "the claim did not hold this time"
-    assert (
-        "예상과 달랐습니다" in page.text
-        and "9초쯤 멈춘다" in page.text
-        and "이번에는 강의의 설명대로 되지 않았습니다" in page.text
-    )
+    assert "예상과 달랐습니다" in page.text and "9초쯤 멈춘다" in page.text and "강의 제목과 다른 결과" in page.text
     assert LEADER_DIES.otherwise.ko in page.text and LEADER_DIES.why.ko not in page.text
     predict_and_start(staff, STOPS)
     control.end(None, holds=False)
@@ -176,7 +217,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
         assert "복제본이 하나인 토픽에서 · 저장 3개 · 최대 전달 지연 15.2초" in page.text
         assert "예상과" not in page.text  # Korean: "(not) as expected"
         # Korean: "the claim did not hold this time"
-        assert "이번에는 강의의 설명대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
+        assert "강의 제목과 다른 결과" in page.text and "복제본이 하나일 때는?" in page.text
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text
         assert LEADER_DIES.otherwise.ko not in page.text
         assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text  # Korean: "as expected"
@@ -431,7 +472,7 @@ def test_the_map_shows_the_topic_that_the_run_is_about(join: Any, control: Contr
     predict_and_start(staff, replicas="1")
     page = staff.get("/learn/12")
     # Korean: "the topic is created by the first run"
-    assert "playground-single 토픽은 처음 누를 때 만들어집니다" in page.text and "article -topic -0" not in page.text
+    assert "playground-single 토픽은 처음 실행할 때 만들어집니다" in page.text and "article -topic -0" not in page.text
 
 
 def test_map_is_hidden_from_visitors_who_may_not_read_the_console(guest: Any, control: ControlPort, settings: Any) -> None:

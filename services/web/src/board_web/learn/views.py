@@ -25,7 +25,7 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import admission
 from board_web.console import access
-from board_web.learn import control, state
+from board_web.learn import control, state, timeline
 from board_web.learn.control import Run
 from board_web.learn.predictions import Predictions
 from board_web.learn.state import Gate
@@ -171,18 +171,24 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
     measured_index = result.outcome["answer"] if result is not None and result.outcome is not None else None
     topics = _topics(this_drill, run, drill_state.gate)
     snapshot = drill_state.snapshot  # The cluster's last polled state.
+    shown_run = run if run is not None and (run.is_running or run.name == this_drill.name) else None
+    has_ordinary_result = replicated_result is not None and replicated_result.outcome is not None
+    choice = predictions.choice(this_drill.name)
     context |= {
         "drill": this_drill,
-        "choice": predictions.choice(this_drill.name),
+        "choice": choice,
+        # Until then the lesson's statement would give away the answer. With commands to copy there never is a result.
+        "is_answered": has_ordinary_result or (drill_state.gate == Gate.SHELL and choice is not None),
         "state": drill_state,
         "topics": topics,
         "exists": snapshot is not None and any(topic in topics for topic, _index in snapshot.cluster.partitions),
         "result": result,
-        "has_ordinary_result": replicated_result is not None and replicated_result.outcome is not None,
+        "has_ordinary_result": has_ordinary_result,
         "measured": None if measured_index is None else this_drill.answers[measured_index],
         "promised": None if this_drill.claim is None else this_drill.answers[this_drill.claim],  # The expected answer.
         "is_own": run is not None and result is not None and run.id == result.run,
-        "run": run if run is not None and (run.is_running or run.name == this_drill.name) else None,
+        "run": shown_run,
+        "timelines": [] if shown_run is None else timeline.timelines(shown_run.steps, get_language() or "ko"),
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "source": source.function(this_drill),  # The drill's source code.
         "commands": tools.commands(this_drill, _broker_addresses(drill_state)),

@@ -41,3 +41,9 @@ def cleaned_up(outcome: dict[str, Any]) -> list[str]:
 def path(text: str) -> SafeString:
     """Escape a path, and allow a line break after each slash and colon."""
     return mark_safe(escape(text).replace("/", "/<wbr>").replace(":", ":<wbr>"))  # noqa: S308 - escaped first
+
+
+@register.filter
+def breakable(name: str) -> SafeString:
+    """Escape a name in a timeline, and allow a line break after each underscore and dot."""
+    return mark_safe(escape(name).replace("_", "_<wbr>").replace(".", ".<wbr>"))  # noqa: S308 - escaped first

@@ -21,7 +21,7 @@ async function followRun() {
 async function renewRun() {
   const response = await fetch(location.pathname);
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  for (const id of ["press", "run"]) {
+  for (const id of ["heading", "press", "run"]) {
     const now = page.getElementById(id);
     if (now) renew(document.getElementById(id), now, new Set());
   }
