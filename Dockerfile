@@ -32,8 +32,9 @@ RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bas
     chown board configure && mv configure /etc/confluent/docker && ln -s "$PWD/run" "$PWD/launch" /etc/confluent/docker && \
     touch /etc/confluent/docker/bash-config /etc/kafka/kafka.properties && \
     ln -s /opt/venv/bin/tinykraft /usr/bin && ln -s "$PWD/tool" /usr/bin/zookeeper-server-start && \
-    for name in acls broker-api-versions configs console-consumer console-producer consumer-groups delete-records features \
-        get-offsets groups leader-election metadata-quorum reassign-partitions server-start share-groups storage topics transactions; \
+    for name in acls broker-api-versions configs console-consumer console-producer console-share-consumer consumer-groups \
+        delete-records features get-offsets groups leader-election log-dirs metadata-quorum producer-perf-test reassign-partitions \
+        server-start share-groups storage topics transactions; \
     do ln -s "$PWD/tool" "/usr/bin/kafka-$name" && ln -s "$PWD/tool" "/opt/kafka/bin/kafka-$name.sh"; done
 COPY --from=broker-build /opt/venv /opt/venv
 # Only docker-compose.yml runs this (ADR 0131).

@@ -320,3 +320,25 @@ def test_migrate_check_back_lists_the_features_that_block_a_migration(target: Ta
     back = ours("migrate", target, "check", "--back")
     to_disable = re.findall(r"--feature (\S+)=0", back.stdout)
     assert (back.returncode, to_disable) == ((0, []) if target.name == "ours" else (1, ["streams.version"]))
+
+
+@pytest.mark.soak
+def test_log_dirs_tool_matches_kafkas(target: Target, make_topic: MakeTopic) -> None:
+    topic = make_topic(1)
+    send(target, topic, [b"x"])
+    assert f'"partition":"{topic}-0"' in both("log-dirs", target, "--describe", "--topic-list", topic)[-1]
+
+
+@pytest.mark.soak
+def test_producer_perf_test_and_share_consumer_match_kafkas(target: Target, make_topic: MakeTopic) -> None:
+    found = []
+    for run in (ours, theirs):
+        topic, group = make_topic(1), target.fresh("cli-workers")
+        earliest = ("--add-config", "share.auto.offset.reset=earliest")
+        output(ours("configs", target, "--alter", "--entity-type", "groups", "--entity-name", group, *earliest))
+        one_record = f"--topic {topic} --num-records 1 --payload-monotonic --throughput -1 --transactional-id {group}"
+        summary = output(run("producer-perf-test", target, *one_record.split()))[-1]
+        work = f"--topic {topic} --group {group} --max-messages 1 --formatter-property print.delivery=true".split()
+        read = [output(run("console-share-consumer", target, *work, *outcome)) for outcome in (["--release"], [])]
+        found.append((re.sub(r"\d", "0", re.sub(r" \d+", " 0", summary)), read))  # Only the number of decimals is kept.
+    assert found[0] == found[1] and found[0][1] == [["Delivery:1 0"], ["Delivery:2 0"]]

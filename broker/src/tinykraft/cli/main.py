@@ -22,6 +22,8 @@ GROUPS = {
         "delete-records": ("cli.commands.topics.delete_records", "delete records before an offset"),
         "groups": ("cli.commands.groups.groups", "list groups of all types"),
         "share-groups": ("cli.commands.groups.share_groups", "list, describe, reset and delete share groups and offsets"),
+        "console-share-consumer": ("cli.commands.console.console_share_consumer", "print records as a member of a share group"),
+        "producer-perf-test": ("cli.commands.console.producer_perf_test", "send generated records, and print their latency"),
         "transactions": ("cli.commands.transactions", "list, describe and abort transactions"),
     },
     "Settings and access": {
@@ -34,6 +36,7 @@ GROUPS = {
         "decommission": ("cli.commands.replicas.decommission", "move all replicas off a broker, and unregister it"),
         "reassign-partitions": ("cli.commands.replicas.reassign_partitions", "move replicas by a JSON plan; verify or cancel it"),
         "leader-election": ("cli.commands.replicas.leader_election", "elect leaders: preferred replicas, or any"),
+        "log-dirs": ("cli.commands.replicas.log_dirs", "print the size of each replica on each broker"),
     },
     "Cluster setup": {
         "format": ("cli.commands.node.format", "write the identity of a log directory"),
@@ -84,7 +87,7 @@ def module_of(command: str) -> str:
 def _usage() -> str:
     lines = ["usage: tinykraft COMMAND [options]; `tinykraft COMMAND --help` shows them"]
     for title, commands in GROUPS.items():
-        lines += ["", f"{title}:", *(f"  {name:<21}{summary}" for name, (_, summary) in commands.items())]
+        lines += ["", f"{title}:", *(f"  {name:<24}{summary}" for name, (_, summary) in commands.items())]
     return "\n".join(lines)
 
 

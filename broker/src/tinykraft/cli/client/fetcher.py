@@ -36,6 +36,7 @@ class Consumed(NamedTuple):
     partition: int
     timestamp_type: TimestampType
     record: Record
+    delivery_count: int | None = None  # Only a share group counts deliveries.
 
 
 class FetcherSettings(NamedTuple):

@@ -1,4 +1,4 @@
-"""The producer behind `tinykraft console-producer`: batches records by partition, and sends them to the leaders with retries.
+"""The producer behind the commands that write: batches records by partition, and sends them to the leaders with retries.
 
 Invariant: a partition has at most one batch in flight, so a retry has the same sequence numbers and the leader can deduplicate
 it. Undelivered records are counted and reported, and later records are still sent.
@@ -27,6 +27,7 @@ from tinykraft_wire.record.records import Header
 
 from tinykraft.cli.client.cluster import Cluster
 from tinykraft.cli.client.retrying import with_retries
+from tinykraft.cli.client.transaction import TRANSACTIONAL_PRODUCE_VERSION, Transactions
 from tinykraft.cli.failures import Unavailable, check, meaning
 
 ALL_REPLICAS = -1  # acks=all
@@ -60,9 +61,20 @@ class _Batch(NamedTuple):
 
 
 class Sender:
-    """Produces to one topic, and gives `tell` a message for each undelivered batch. Raises KafkaError for an unknown topic."""
+    """Produces to one topic, and gives `tell` a message for each undelivered batch. Raises KafkaError for an unknown topic.
 
-    def __init__(self, cluster: Cluster, topic: str, settings: SenderSettings, tell: Callable[[str], None]) -> None:
+    With `transactions`, which need idempotence, each batch joins the open transaction. The caller ends that after a `flush`.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        topic: str,
+        settings: SenderSettings,
+        tell: Callable[[str], None],
+        transactions: Transactions | None = None,
+    ) -> None:
+        self._transactions = transactions
         self._cluster, self._topic, self._settings, self._report_failure = cluster, topic, settings, tell
         self._leaders = cluster.leaders(topic, create=True)
         self._producer = (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
@@ -77,6 +89,11 @@ class Sender:
     def has_open(self) -> bool:
         """Whether records wait for `flush`."""
         return bool(self._open)
+
+    def has_room(self, value_bytes: int) -> bool:
+        """Whether `append` would take a record that has only a value without sending anything."""
+        builder = self._open.get(self._sticky)
+        return builder is None or builder.size + RECORD_OVERHEAD_BYTES + value_bytes <= self._settings.batch_size
 
     def append(self, key: bytes | None, value: bytes | None, headers: Sequence[Header] = ()) -> None:
         """Add a record to its partition's batch. If that batch is full, all open batches are sent first."""
@@ -96,6 +113,8 @@ class Sender:
         """Send all open batches, and wait until each is delivered or has failed."""
         waiting = {index: _Batch(builder.build(), builder.count) for index, builder in self._open.items()}
         self._open.clear()
+        if self._transactions:
+            self._transactions.add(self._topic, waiting)
         # Sticky partitioning: records without a key go to one partition until the next flush, which gives larger batches.
         self._sticky = random.choice(sorted(self._leaders))
         deadline = time.monotonic() + self._settings.delivery_timeout_ms / 1000
@@ -114,7 +133,11 @@ class Sender:
         producer_id, epoch = self._producer
         sequence = self._sequences.get(partition, 0) if self._settings.idempotent else NO_SEQUENCE
         return RecordBatchBuilder(
-            codec=self._settings.codec, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence
+            codec=self._settings.codec,
+            producer_id=producer_id,
+            producer_epoch=epoch,
+            base_sequence=sequence,
+            transactional=self._transactions is not None,
         )
 
     def _renew_producer_id(self) -> None:
@@ -126,7 +149,7 @@ class Sender:
             check(response.error_code, "failed to get a producer id")
             return response.producer_id, response.producer_epoch
 
-        self._producer = with_retries(ask, RETRIABLE)
+        self._producer = self._transactions.initialize() if self._transactions else with_retries(ask, RETRIABLE)
         self._sequences.clear()
 
     def _attempt(self, batches: dict[int, _Batch], *, last: bool) -> list[int]:
@@ -143,7 +166,8 @@ class Sender:
                 unknown = unknown or code in RETRIABLE or code in LOST_COUNT
                 self.failed += batches[index].records
                 self._report_failure(f"{batches[index].records} records for {self._topic}-{index} were not delivered: {text}")
-        if unknown and self._settings.idempotent:
+        # A transactional producer must abort instead. Initializing it again would fence a successor with the same id.
+        if unknown and self._settings.idempotent and not self._transactions:
             self._renew_producer_id()
         return again
 
@@ -151,12 +175,13 @@ class Sender:
         """Send one Produce request to each leader, and return the error code and message of each partition."""
         outcomes: dict[int, tuple[ErrorCode, str]] = {}
         pending = []
+        version = TRANSACTIONAL_PRODUCE_VERSION if self._transactions else PRODUCE_VERSION
         for leader in sorted({self._leaders[index] for index in batches}):
             leader_batches = {index: batch for index, batch in batches.items() if self._leaders[index] == leader}
             try:
                 connection = self._cluster.node(leader)
                 request = self._request(leader_batches)
-                sent = connection.begin(request, version_max=PRODUCE_VERSION, answered=self._settings.acks != 0)
+                sent = connection.begin(request, version_max=version, answered=self._settings.acks != 0)
                 pending.append((leader_batches, connection, sent))
             except Unavailable as error:
                 outcomes |= dict.fromkeys(leader_batches, (ErrorCode.NETWORK_EXCEPTION, str(error)))
@@ -182,7 +207,7 @@ class Sender:
     def _request(self, batches: dict[int, _Batch]) -> ProduceRequest:
         data = [PartitionProduceData(index=index, records=batch.data) for index, batch in batches.items()]
         return ProduceRequest(
-            transactional_id=None,
+            transactional_id=self._transactions.transactional_id if self._transactions else None,
             acks=self._settings.acks,
             timeout_ms=self._settings.request_timeout_ms,
             topic_data=[TopicProduceData(name=self._topic, partition_data=data)],

@@ -1,1 +1,1 @@
-"""The commands that produce lines as records and print records: `console-producer` and `console-consumer`."""
+"""The commands that write and print records: the console producer and consumers, and `producer-perf-test`."""

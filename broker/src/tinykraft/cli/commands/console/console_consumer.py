@@ -8,7 +8,7 @@ import random
 import re
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -173,10 +173,10 @@ def _run(options: argparse.Namespace) -> int:
     formatter = _formatter(options)
     settings = _settings(options)
     with connect(options, NAME, settings) as cluster:
-        printer = _Printer(formatter, options)
+        printer = Printer(formatter, options.max_messages, options.timeout_ms, skips=options.skip_message_on_error)
         source = _source(cluster, options, settings)
         try:
-            printer.run(source)
+            printer.run(source.poll)
         except BrokenPipeError:
             hush_stdout()  # The reader of the output has gone, as with `| head`.
         finally:
@@ -245,21 +245,23 @@ def _topics(cluster: Cluster, options: argparse.Namespace, *, create: bool) -> C
     }
 
 
-class _Printer:
-    def __init__(self, formatter: Formatter, options: argparse.Namespace) -> None:
-        self._formatter, self._options = formatter, options
+class Printer:
+    """Prints records. `skips` is the value of --skip-message-on-error, or None for a command without that option."""
+
+    def __init__(self, formatter: Formatter, max_messages: int, timeout_ms: int, *, skips: bool | None = None) -> None:
+        self._formatter, self._max_messages, self._timeout_ms, self._skips = formatter, max_messages, timeout_ms, skips
         self._out = sys.stdout.buffer
         self.count = 0
 
-    def run(self, source: Source) -> None:
+    def run(self, poll: Callable[[int], Iterable[Consumed]]) -> None:
         """Print until --max-messages or --timeout-ms is reached. Raises BrokenPipeError if standard output is closed."""
-        limit, timeout_ms = self._options.max_messages, self._options.timeout_ms
+        limit, timeout_ms = self._max_messages, self._timeout_ms
         last = time.monotonic()
         while limit == UNLIMITED or self.count < limit:
             left_ms = POLL_MS if timeout_ms < 0 else int(timeout_ms - (time.monotonic() - last) * 1000)
             before = self.count
             try:
-                for consumed in source.poll(max(0, min(POLL_MS, left_ms))):
+                for consumed in poll(max(0, min(POLL_MS, left_ms))):
                     self._write(consumed)
                     if self.count == limit:
                         break
@@ -276,6 +278,7 @@ class _Printer:
             self._out.write(self._formatter.format(consumed))
         except Unreadable as error:
             where = f"{consumed.topic}-{consumed.partition} at offset {consumed.record.offset}"
-            if not self._options.skip_message_on_error:
-                raise Unreadable(f"{where}: {error}; --skip-message-on-error skips such records") from None
+            if not self._skips:
+                remedy = "" if self._skips is None else "; --skip-message-on-error skips such records"
+                raise Unreadable(f"{where}: {error}{remedy}") from None
             print(f"tinykraft {NAME}: {where}: {error}", file=sys.stderr)

@@ -9,7 +9,7 @@ from tinykraft.cli.failures import Failure, UsageError
 from tinykraft.cli.options import flag
 
 # The columns in output order. By default only the value is printed.
-COLUMNS = ("timestamp", "partition", "offset", "epoch", "headers", "key", "value")
+COLUMNS = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value")
 SEPARATORS = {"key.separator": "\t", "line.separator": "\n", "headers.separator": ",", "null.literal": "null"}
 DESERIALIZERS = ("key.deserializer", "value.deserializer", "headers.deserializer")
 PACKAGE = "org.apache.kafka.common.serialization."
@@ -77,6 +77,8 @@ class Formatter:
             case "epoch":
                 # Kafka's console consumer passes no epoch to its formatter either.
                 shown = b"Epoch:NOT_PRESENT"
+            case "delivery":
+                shown = b"Delivery:%d" % consumed.delivery_count if consumed.delivery_count else b"Delivery:NOT_PRESENT"
             case "partition":
                 shown = b"Partition:%d" % consumed.partition
             case _:

@@ -1,1 +1,1 @@
-"""The commands that move replicas and leaders: `rebalance`, `decommission`, `reassign-partitions` and `leader-election`."""
+"""The commands for replicas and leaders: `rebalance`, `decommission`, `reassign-partitions`, `leader-election`, `log-dirs`."""
