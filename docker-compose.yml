@@ -332,6 +332,29 @@ services:
     environment: { KAFKA_BOOTSTRAP_SERVERS: "broker-1:19092,broker-2:19092,broker-3:19092" }
     volumes: [./examples:/examples:ro]
 
+  # Kafka's command line tools, for either kind of broker:
+  #   docker compose run --rm kafka kafka-topics.sh --bootstrap-server broker-1:19092 --list
+  # It depends on nothing, so it starts no broker that a lesson has killed. It logs in as the administrator unless a file is given.
+  kafka:
+    <<: *ours
+    image: board/broker
+    profiles: [commands]
+    entrypoint:
+      - bash
+      - -ec
+      - |
+        PATH=/opt/kafka/bin:$$PATH
+        [[ "$$*" != *\ --@(command-|producer.|consumer.)config* ]] || exec "$$@"
+        for word; do
+          [[ $$word != --bootstrap-* ]] || words+=(--command-config /secrets/client.properties)
+          words+=("$$word")
+        done
+        exec "$${words[@]}"
+      - kafka
+    command: [ls, /opt/kafka/bin]
+    init: true
+    volumes: [admin-secrets:/secrets:ro]
+
   # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.
 
   secrets:

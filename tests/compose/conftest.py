@@ -4,7 +4,7 @@ import json
 import os
 import shlex
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -61,6 +61,20 @@ class Project:
     def inside(self, container: str, *command: str) -> str:
         """Run a command in a running container and return its output."""
         return self.run("exec", "--no-TTY", container, *command).strip()
+
+    def paste(self, lines: Iterable[str]) -> "subprocess.CompletedProcess[str]":
+        """Give lines to bash in the project's directory. They come on standard input, where a command could swallow them."""
+        environment = self.environment | {"COMPOSE_PROJECT_NAME": self.name}
+        return subprocess.run(
+            ["bash"],
+            input="\n".join(lines) + "\n",
+            cwd=self.root,
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=COMMAND_TIMEOUT_SECONDS,
+            check=False,
+        )
 
     def addresses(self) -> RunningBoard:
         urls = {name: f"http://127.0.0.1:{self.ports[f'{service.variable}_PORT']}" for name, service in SERVICES.items()}

@@ -23,6 +23,8 @@ from pathlib import Path
 import pytest
 import requests
 from board_cli.services import GROUPS, SERVICES
+from board_lessons import tools
+from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
@@ -208,6 +210,11 @@ def test_corrupted_like_count_is_reported_by_verify_and_repaired(project: Projec
     assert verified.returncode == 1 and article_id in verified.stdout
     project.board("jobs")  # Runs the periodic jobs, one of which repairs the projection.
     wait_until(lambda: like_count() == 1, "the article service's count", 120)
+
+
+def test_a_lessons_commands_can_be_pasted_with_only_docker(project: Project) -> None:
+    done = project.paste(tools.commands(DRILLS["one-post"], tools.ONLY_DOCKER))
+    assert done.stdout.splitlines() == ["Created topic my-posts.", "first post"], done.stderr
 
 
 def test_no_process_is_root(project: Project) -> None:

@@ -151,7 +151,7 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
         } | {"secrets"}
     assert having("authority-secrets") == {"secrets"}
     assert having("brokers-secrets") == {*BROKERS, "broker-4", "secrets"}
-    assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics"}
+    assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics", "kafka"}
 
 
 def test_no_container_is_privileged_or_has_dockers_socket(containers: Containers) -> None:

@@ -67,6 +67,17 @@ def test_commands_can_be_copied_into_a_shell(drill: Drill) -> None:
             assert not re.search(r'{(?!")', line) and "broker-1:" not in line
 
 
+@pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
+def test_with_only_docker_every_tool_runs_in_a_container_and_only_a_pipe_is_its_input(drill: Drill) -> None:
+    block = "\n".join(tools.commands(drill, tools.ONLY_DOCKER))
+    run = r"(\| docker compose run --rm -T|(?<!\| )docker compose run --rm -T -i=false) kafka (timeout (-s KILL )?\d+ )?\S+ "
+    rest, count = re.subn(run, "", block)
+    assert count == block.count("--bootstrap-server broker-1:19092") > 0
+    assert not re.search(r"\.sh\b|(?<!\S)timeout |\./board|lsof|127\.0\.0\.1| > ", rest)
+    # In zsh, a colon and a letter after a variable are a modifier: "$n:text" loses its t.
+    assert not re.search(r"\$\w+:\w", block)
+
+
 def test_restart_command_fits_local_brokers_and_compose() -> None:
     drill = DRILLS["rolling-restart"]
     here = tools.commands(drill, tools.place("localhost:19092,localhost:19093"))

@@ -381,15 +381,23 @@ def test_under_compose_the_page_shows_commands_instead_of_a_verdict(guest: Any, 
     # Korean: "if you saw this", "if you saw something else"
     assert "docker compose kill broker-$id" in page.text and "이렇게 보였다면" in page.text and "다르게 보였다면" in page.text
     assert "예상과 같" not in page.text and "예상과 달" not in page.text  # Korean: "as expected", "not as expected"
-    assert "PATH" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
+    assert "Docker만" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
 
 
-def test_commands_come_with_their_prerequisites_and_the_published_addresses(guest: Any, looked: Any, settings: Any) -> None:
+def test_under_compose_the_commands_need_only_docker(guest: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = PUBLISHED
+    guest.post("/learn/4", answer="1")
+    text = guest.get("/learn/4").text
+    assert text.index("Docker만") < text.index("kafka kafka-topics.sh --bootstrap-server broker-1:19092")  # Korean: "only Docker"
+    assert "PATH" not in text and "TimeoutException" not in text
+
+
+def test_commands_come_with_their_prerequisites_and_the_brokers_addresses(guest: Any, looked: Any, settings: Any) -> None:
+    settings.KAFKA_BOOTSTRAP_SERVERS = PUBLISHED
     predict_and_start(guest)
     text = guest.get("/learn/12").text
     assert text.index("PATH") < text.index(f"--bootstrap-server {PUBLISHED}")
-    assert "9092" not in text and "TimeoutException" not in text
+    assert "TimeoutException" not in text
     # Only a lesson whose commands run a consumer until it times out explains the TimeoutException.
     guest.post("/learn/4", answer="1")
     assert "TimeoutException" in guest.get("/learn/4").text

@@ -9,6 +9,8 @@ DESCRIBE = "kafka-topics.sh --bootstrap-server {brokers} --describe --topic my-p
 QUORUM = "kafka-metadata-quorum.sh --bootstrap-server {brokers} describe --status"
 # Sets the shell variable `id` to the broker that leads partition 0.
 LEADER = f"id=$({DESCRIBE} | sed -n 's/.*Partition: 0.*Leader: \\([0-9]*\\).*/\\1/p')"
+# Apache Kafka replaces a dead leader after its session timeout of 9 s, and may first have to elect a controller.
+KILL = "{kill}; sleep 15"
 
 # `claim` is the index of the expected answer; `why` explains that result, and `otherwise` any other. `kafka` has the experiment
 # as shell commands, in which `{broker}` becomes an address, and a placeholder such as `{kill}` a command for the broker `$id`.
@@ -135,7 +137,7 @@ DRILLS = (
             "leader was alone in it, its broker has to return.",
         ),
         code="broker/src/tinykraft/controller/elections.py:changes_without",
-        kafka=(COPIED, DESCRIBE, f"{LEADER}; {{kill}}", DESCRIBE),
+        kafka=(COPIED, DESCRIBE, f"{LEADER}; {KILL}", DESCRIBE),
         topics=("article-topic",),
         single=Text(
             "replication factor가 1이면 리더를 이어받을 복제본이 없습니다. 그 브로커가 돌아올 때까지 아무도 쓸 수 없습니다.",
@@ -182,7 +184,7 @@ DRILLS = (
             "two of three must be alive.",
         ),
         code="broker/src/tinykraft/raft/core.py:RaftCore.observe_vote",
-        kafka=(QUORUM, f"id=$({QUORUM} | sed -n 's/^LeaderId: *//p'); {{kill}}", QUORUM),
+        kafka=(QUORUM, f"id=$({QUORUM} | sed -n 's/^LeaderId: *//p'); {KILL}", QUORUM),
         topics=("article-topic",),
     ),
     Drill(

@@ -1,6 +1,7 @@
 """Korean and English texts of the drills (experiments) about consumer groups. `popular` and `read-view` are two services."""
 
 from board_lessons.drill import Drill
+from board_lessons.drills.brokers import KILL
 from board_lessons.drills.topics import CONSUME, CREATE, PRODUCE
 from board_lessons.text import Text
 
@@ -192,7 +193,7 @@ DRILLS = (
             f"for n in 1 2 3 4; do {CONSUME} --group my-four --timeout-ms 30000 & done; sleep 15",
             f"{GROUPS} --group my-four --members",
             f"for n in 1 2 3 4; do {CONSUME} --group my-new --command-property group.protocol=consumer --timeout-ms 40000 & done",
-            f"sleep 25; {GROUPS} --group my-new --members --verbose",
+            f"sleep 25; {GROUPS} --group my-new --members --verbose; wait",
         ),
         topics=("playground",),
     ),
@@ -233,7 +234,7 @@ DRILLS = (
             CREATE,
             f"{READ} my-popular",
             f"{GROUPS} --group my-popular --state",
-            "id=$(" + GROUPS + " --group my-popular --state | sed -n 's/.* (\\([0-9]*\\)) .*/\\1/p'); {kill}",
+            "id=$(" + GROUPS + " --group my-popular --state | sed -n 's/.* (\\([0-9]*\\)) .*/\\1/p'); " + KILL,
             f"{GROUPS} --group my-popular --state".replace("{broker}", "{brokers}"),
         ),
         topics=("article-topic", "comment-topic"),

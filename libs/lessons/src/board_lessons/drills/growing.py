@@ -6,8 +6,8 @@ from board_lessons.text import Text
 # Apache Kafka has no tool that adds a broker, so these commands show only the reassignment: from broker 1 to the unused broker 3.
 CREATE = "kafka-topics.sh --bootstrap-server {brokers} --create --if-not-exists --topic my-moves --replica-assignment 1:2"
 DESCRIBE = "kafka-topics.sh --bootstrap-server {brokers} --describe --topic my-moves"
-PLAN = """echo '{{"version":1,"partitions":[{{"topic":"my-moves","partition":0,"replicas":[3,2]}}]}}' > my-moves.json"""
-REASSIGN = "kafka-reassign-partitions.sh --bootstrap-server {brokers} --reassignment-json-file my-moves.json"
+PLAN = """plan='{{"version":1,"partitions":[{{"topic":"my-moves","partition":0,"replicas":[3,2]}}]}}'"""
+REASSIGN = 'echo "$plan" | kafka-reassign-partitions.sh --bootstrap-server {brokers} --reassignment-json-file /dev/stdin'
 
 # `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (

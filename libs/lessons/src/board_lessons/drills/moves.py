@@ -1,14 +1,14 @@
 """Korean and English texts of the drills (experiments) about migrating the brokers to Apache Kafka and back."""
 
 from board_lessons.drill import Drill
-from board_lessons.text import PROGRAM, Text
+from board_lessons.text import Text
 
 ANSWERS = (
     Text("게시판을 멈춰야 한다", "The board has to stop"),
     Text("먼저 데이터를 복사해야 한다", "The data has to be copied first"),
     Text("같은 파일로 그대로 이어서 실행하면 된다", "Nothing else: the new brokers use the same files"),
 )
-CHECK = PROGRAM + " broker migrate check --bootstrap-server {brokers}"
+CHECK = "{tinykraft} migrate check --bootstrap-server {brokers}"
 
 # `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (

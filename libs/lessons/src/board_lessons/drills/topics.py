@@ -8,7 +8,7 @@ CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists -
 PRODUCE = "kafka-console-producer.sh --bootstrap-server {broker} --topic my-posts"
 WITH_KEYS = f"{PRODUCE} --reader-property parse.key=true --reader-property key.separator=:"
 # These keys reach all three partitions; records without a key would go to one.
-SIX = f'for n in 1 2 3 4 5 6; do echo "post-$n:text"; done | {WITH_KEYS}'
+SIX = f"printf 'post-%s:text\\n' 1 2 3 4 5 6 | {WITH_KEYS}"
 CONSUME = "kafka-console-consumer.sh --bootstrap-server {broker} --topic my-posts"
 PRINT = " ".join(f"--formatter-property print.{name}=true" for name in ("partition", "offset", "key"))
 ALL = f"{CONSUME} --from-beginning --timeout-ms 10000 {PRINT}"

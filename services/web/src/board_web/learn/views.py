@@ -157,7 +157,7 @@ def _topics(this_drill: Drill, run: Run | None, gate: Gate) -> tuple[str, ...]:
 
 def _broker_addresses(drill_state: state.State) -> tools.Place:
     if settings.COMPOSE_BROKERS:
-        return tools.in_compose(settings.COMPOSE_BROKERS)
+        return tools.ONLY_DOCKER
     brokers = drill_state.snapshot.cluster.brokers.values() if drill_state.snapshot is not None else ()
     return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS, {broker.node_id: broker.port for broker in brokers})
 
@@ -192,7 +192,7 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "source": source.function(this_drill),  # The drill's source code.
         "commands": tools.commands(this_drill, _broker_addresses(drill_state)),
-        "needed": tools.NEEDED,  # A sentence on what the commands require.
+        "needed": tools.NEEDED_IN_COMPOSE if settings.COMPOSE_BROKERS else tools.NEEDED,  # What the commands require.
         "has_supervisor": _has_supervisor(drill_state.gate),
         "why_second_board": _why_second_board(),
         "second_board": tools.on_second_board(this_drill, get_language()),  # Commands to run it on a practice installation.
