@@ -36,7 +36,7 @@ SHOWN = {
     "rolling-restart": "Partition: 2 Leader",
     "acks": r"acks=all: 30 records sent[^\n]* \d{4,}\.00 ms max latency",
     "no-majority": "^1 records sent.*^0 records sent.*^1 records sent",
-    "follower-falls-behind": r"1 records sent.*my-acks Partition: 0 Leader: \d Replicas: 1,2,3 Isr: [12],[12] ",
+    "follower-falls-behind": r"^30 records sent[^\n]* \d{4,}\.00 ms max latency.*Replicas: 1,2,3 Isr: [12],[12] ",
     "busy-and-broken": r"^500000 records sent.*my-acks:0:500\d{3}$",
     "worker-dies": "Ongoing.*read_uncommitted\n0\n.*read_committed\n3 records sent.*read_committed\n0\n1\n2\n$",
     "task-is-interrupted": "Delivery:1 task.*Delivery:2 task",

@@ -12,13 +12,16 @@ SEND = (
     "kafka-producer-perf-test.sh --bootstrap-server {broker} --topic my-acks --num-records 1 --record-size 100 --throughput -1 "
     "--command-property acks="
 )
-# Runs three producers at once, one for each value of acks, at a record a second for 30 s. Each prints its longest latency.
-COMPARE = (
-    'for acks in 0 1 all; do echo "acks=$acks: $('
-    + SEND.replace("--num-records 1 ", "--num-records 30 ").replace("--throughput -1", "--throughput 1")
-    + '$acks | tail -n 1)" & done; wait'
+# Thirty records, one a second. It prints their longest latency.
+SEND_SLOWLY = SEND.replace("--num-records 1 ", "--num-records 30 ").replace("--throughput -1", "--throughput 1")
+# Waits until a producer is writing, so that a fault does not depend on how fast a tool starts or the reader pastes.
+WRITING = (
+    "kafka-console-consumer.sh --bootstrap-server {broker} --topic my-acks --partition 0 --max-messages 1 --timeout-ms 60000 "
+    "| grep -q . && sleep 3"
 )
-SHORT = "kafka-topics.sh --bootstrap-server {broker} --describe --under-replicated-partitions"
+# Runs three producers at once, one for each value of acks.
+COMPARE = f'for acks in 0 1 all; do echo "acks=$acks: $({SEND_SLOWLY}$acks | tail -n 1)" & done; wait'
+SHORT = "kafka-topics.sh --bootstrap-server {broker} --describe --under-replicated-partitions --topic my-acks"
 
 # `claim` is the index of the expected answer; `why` explains that result, and `otherwise` any other. `kafka` has the experiment
 # as shell commands, in which `{broker}` becomes an address, and a placeholder such as `{kill}` a command for the broker `$id`.
@@ -63,7 +66,7 @@ DRILLS = (
             "acks=all gets no response. If acks=1 had to wait, the leader itself was slow.",
         ),
         code="broker/src/tinykraft/replication/manager.py:ReplicaManager.when_committed",
-        kafka=(CREATE + MINIMUM, "id=3; (sleep 10; {hang}; sleep 15; {resume}) &", COMPARE),
+        kafka=(CREATE + MINIMUM, f"id=3; ({WRITING} && {{hang}} && sleep 15 && {{resume}}) &", COMPARE),
         topics=("playground",),
         single=Text(
             "replication factor가 1이면 ISR에 리더만 있어서 acks=all도 바로 끝납니다. 빠르지만, 그 한 벌을 잃으면 남는 것이 "
@@ -162,7 +165,7 @@ DRILLS = (
             "seconds by default.",
         ),
         code="broker/src/tinykraft/replication/leader_state.py:PartitionLeader.next_high_watermark",
-        kafka=(CREATE + MINIMUM, "id=3; {hang}", f"{SEND}all", SHORT, "id=3; {resume}"),
+        kafka=(CREATE + MINIMUM, f"id=3; ({WRITING} && {{hang}}) &", f"{SEND_SLOWLY}all; wait", SHORT, "id=3; {resume}"),
         topics=("article-topic",),
     ),
     Drill(
@@ -200,9 +203,9 @@ DRILLS = (
         kafka=(
             CREATE + MINIMUM,
             LEADER.replace("my-posts", "my-acks"),
-            "(sleep 5; {kill}) & "
+            f"({WRITING} && {{kill}}) & "
             + SEND.replace("{broker}", "{brokers}").replace("--num-records 1 ", "--num-records 500000 ").replace("-1 ", "30000 ")
-            + "all",  # 500,000 records at 30,000 a second with acks=all, while the leader is killed
+            + "all; wait",  # 500,000 records at 30,000 a second with acks=all, while the leader is killed
             "kafka-get-offsets.sh --bootstrap-server {brokers} --topic my-acks",
         ),
         topics=("article-topic",),
