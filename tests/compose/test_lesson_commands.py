@@ -33,7 +33,7 @@ SHOWN = {
     "three-copies": r'("broker":\d.*?"size":[1-9].*?){3}',
     "leader-dies": r"Partition: 0 Leader: (\d).*Partition: 0 Leader: (?!\1)\d",
     "controller-dies": r"LeaderId: (\d).*LeaderId: (?!\1)\d",
-    "rolling-restart": "Partition: 2 Leader",
+    "rolling-restart": r"(Partition: 2 Leader: \d.*){2}",
     "acks": r"acks=all: 30 records sent[^\n]* \d{4,}\.00 ms max latency",
     "no-majority": "^1 records sent.*^0 records sent.*^1 records sent",
     "follower-falls-behind": r"^30 records sent[^\n]* \d{4,}\.00 ms max latency.*Replicas: 1,2,3 Isr: [12],[12] ",

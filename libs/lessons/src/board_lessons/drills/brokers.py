@@ -215,7 +215,13 @@ DRILLS = (
             "or when the next broker stops before the last one is back in the ISR.",
         ),
         code="broker/src/tinykraft/controller/brokers.py:heartbeat",
-        kafka=(COPIED, DESCRIBE, "id=1; {restart}", f"{DESCRIBE} --under-replicated-partitions".replace(" --topic my-posts", "")),
+        kafka=(
+            COPIED,
+            DESCRIBE,
+            "id=1; {restart}",
+            f"{DESCRIBE} --under-replicated-partitions".replace(" --topic my-posts", ""),
+            DESCRIBE,
+        ),
         topics=("article-topic",),
     ),
 )
