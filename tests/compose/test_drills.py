@@ -24,7 +24,7 @@ def test_drill_observes_the_expected_guarantee(project: Project, name: str) -> N
     assert_as_claimed(latest_run(project), name)
 
 
-@pytest.mark.parametrize(("name", "moment"), [("leader-dies", "leader of"), ("acks", "acks=1"), ("new-broker", "Look")])
+@pytest.mark.parametrize(("name", "moment"), [("leader-dies", "takes over"), ("acks", "pausing"), ("new-broker", "moving")])
 def test_a_killed_drill_leaves_nothing_broken(project: Project, name: str, moment: str) -> None:
     container = f"{project.name}-killed-drill"
     command = project.command("run", "--rm", "--no-TTY", "--name", container, "board", "drill", name)

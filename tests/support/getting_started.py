@@ -88,7 +88,7 @@ def use_the_board(shell: Shell, steps: list[str]) -> None:
     with ThreadPoolExecutor() as other_terminal:
         loading = other_terminal.submit(shell.run, load)
         drilled = shell.run(drill)
-        assert "kill -9" in drilled and "this sentence holds" in " ".join(drilled.split()), drilled
+        assert "kill -9" in drilled and "\nconfirmed: " in drilled, drilled
         assert re.search(r"[1-9]\d* promises in the ledger", loading.result())
     verified = shell.run(verify)
     assert re.search(r" [1-9]\d* promises of the ledger", verified) and verified.endswith("no difference\n"), verified

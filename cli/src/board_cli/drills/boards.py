@@ -73,4 +73,4 @@ def _why_not_under_compose(layout: DrillLayout, name: str) -> str:
         why = f"{name} replaces the brokers' program, which needs a board of ./board up. A second board can run it:"
         return "\n    ".join([why, *tools.on_second_board(DRILLS[name], program="./board")])
     why = f"{name} interrupts a broker, which a drill cannot do in the image that BROKER_IMAGE names. These commands show it:"
-    return "\n    ".join([why, *tools.commands(DRILLS[name], tools.in_compose(layout.bootstrap_servers))])
+    return "\n    ".join([why, *tools.commands(DRILLS[name], tools.ONLY_DOCKER)])

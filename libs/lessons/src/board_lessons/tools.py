@@ -38,10 +38,6 @@ WITHOUT_TOOLS = Text(
     "Kafka 도구가 없다면 연습용 게시판을 따로 켜서 측정할 수 있습니다.",
     "Without Kafka's tools, a second board can measure the same.",
 )
-WITH_PYTHON = Text(
-    "Python이 있다면 연습용 게시판을 따로 켜서 측정할 수도 있습니다.",
-    "If you have Python, a second board can also measure it.",
-)
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,6 @@ from board_lessons import source, tools
 from board_lessons.drill import SINGLE, Drill
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
-from board_lessons.text import Text
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -142,12 +141,6 @@ def _has_supervisor(gate: Gate) -> bool:
     return settings.CONTROL is not None and not (settings.COMPOSE_BROKERS and gate == Gate.SHELL)
 
 
-def _why_second_board() -> Text:
-    if settings.COMPOSE_BROKERS:
-        return tools.WITH_PYTHON
-    return tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED
-
-
 def _topics(this_drill: Drill, run: Run | None, gate: Gate) -> tuple[str, ...]:
     """Return the topics that the drill affects, or else those that the shell commands for copying create."""
     if not _has_supervisor(gate):
@@ -194,7 +187,7 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
         "commands": tools.commands(this_drill, _broker_addresses(drill_state)),
         "needed": tools.NEEDED_IN_COMPOSE if settings.COMPOSE_BROKERS else tools.NEEDED,  # What the commands require.
         "has_supervisor": _has_supervisor(drill_state.gate),
-        "why_second_board": _why_second_board(),
+        "why_second_board": tools.NOT_OFFERED if _has_supervisor(drill_state.gate) else tools.WITHOUT_TOOLS,
         "second_board": tools.on_second_board(this_drill, get_language()),  # Commands to run it on a practice installation.
         "problem": problem,
         "follows": drill_state.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),  # Auto-refresh.
