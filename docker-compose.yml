@@ -54,7 +54,7 @@ x-service-environment: &service-environment
   TOKEN_PUBLIC_KEY_FILE: /keys/public/public.pem
   ALLOWED_HOSTS: "*"
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
-  # For the commands that pages show: where this machine reaches the brokers.
+  # Where this machine reaches the brokers. By this variable, the pages know to show commands for Docker Compose.
   BOARD_COMPOSE_BROKERS: 127.0.0.1:${BROKER_PORT:-9092},127.0.0.1:${BROKER_2_PORT:-9093},127.0.0.1:${BROKER_3_PORT:-9094}
   # With our own brokers, idle consumers use long polls.
   BOARD_COMPOSE_BROKER_IMAGE: ${BROKER_IMAGE:-board/broker}

@@ -24,19 +24,39 @@ def test_drill_observes_the_expected_guarantee(project: Project, name: str) -> N
     assert_as_claimed(latest_run(project), name)
 
 
-@pytest.mark.parametrize(("name", "moment"), [("leader-dies", "takes over"), ("acks", "pausing"), ("new-broker", "moving")])
-def test_a_killed_drill_leaves_nothing_broken(project: Project, name: str, moment: str) -> None:
+def kill_drill(project: Project, name: str, moment: str) -> None:
+    """Start a drill, and kill its container at the step that has the words `moment`."""
     container = f"{project.name}-killed-drill"
     command = project.command("run", "--rm", "--no-TTY", "--name", container, "board", "drill", name)
     with subprocess.Popen(command, env=project.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as drill:
         assert any(" s  " in line and moment in line for line in drill.stdout)
         subprocess.run(["docker", "kill", container], check=True, capture_output=True)
+
+
+@pytest.mark.parametrize(("name", "moment"), [("leader-dies", "takes over"), ("acks", "pausing"), ("new-broker", "moving")])
+def test_a_killed_drill_leaves_nothing_broken(project: Project, name: str, moment: str) -> None:
+    kill_drill(project, name, moment)
     # The next drill waits for a healthy cluster, and refuses while the added broker is being removed.
     wait_until(
         lambda: project.attempt("run", "--rm", "--no-TTY", "board", "drill", "one-address").returncode == 0, "a drill", 300
     )
     assert latest_run(project)["outcome"]["facts"]["addresses_learned"] == len(BROKERS)
     assert project.inside("broker-4", "ls", "/var/lib/kafka/data") == ""
+
+
+def test_the_added_broker_is_removed_even_if_drills_are_off_by_then(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    project.run("stop", "drills")
+    kill_drill(project, "new-broker", "moving")
+    assert "the removal of broker 4 has not finished" in project.attempt("run", "--rm", "--no-TTY", "board", "status").stdout
+    try:
+        with monkeypatch.context() as patch:
+            patch.setenv("BOARD_MODE", "club")
+            project.run("up", "--wait")
+        wait_until(lambda: project.attempt("run", "--rm", "--no-TTY", "board", "status").returncode == 0, "the removal", 300)
+        assert project.inside("broker-4", "ls", "/var/lib/kafka/data") == ""
+        assert_refused(project)
+    finally:
+        project.run("up", "--wait")
 
 
 def assert_refused(project: Project) -> None:

@@ -114,5 +114,6 @@ def test_board_switched_to_secure_mode_stays_secured(project: Project, monkeypat
     assert project.inside("popular-worker", "python3", "-c", FORBIDDEN_WRITE) == "TOPIC_AUTHORIZATION_FAILED"
     assert project.inside("popular-worker", "stat", "--format=%a", "/secrets/client.properties") == "600"
     board.comment(article_id)
+    assert "\nconfirmed: " in project.board("drill", "new-broker")  # The added broker needs the certificate and a login.
     project.board("purge")
     assert project.board("verify").endswith("no difference\n")

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
 POST = {"board_id": "1", "writer_id": "1", "title": "예전 글", "content": "본문"}
 
 
-@pytest.mark.parametrize(("commit", "has_accounts"), [("7c3e7dc", True), ("1834e65", False)])
+@pytest.mark.parametrize(("commit", "has_accounts"), [("6741810c", True), ("7c3e7dc", True), ("1834e65", False)])
 def test_post_written_by_an_earlier_version_survives_the_upgrade(
     engine: None, tmp_path: Path, commit: str, has_accounts: bool
 ) -> None:
@@ -46,5 +46,6 @@ def test_post_written_by_an_earlier_version_survives_the_upgrade(
         board.comment(board.post("새 글")["id"])
         output = today.board("verify")
         assert "compared 2 articles" in output and "no difference" in output
+        assert "\nconfirmed: " in today.board("drill", "leader-dies")
     finally:
         today.run("down", "--volumes", "--remove-orphans", "--timeout", "15")

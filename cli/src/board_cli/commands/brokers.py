@@ -2,13 +2,14 @@
 
 import argparse
 import signal
+from contextlib import nullcontext
 
 from board_cli.deployment import containers
 from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.layout import BROKERS
 from board_cli.deployment.membership import stored
 from board_cli.deployment.state import require_running
-from board_cli.drills import drill_lock
+from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.parent_client import Parents
@@ -44,7 +45,7 @@ def _remove_spare(arguments: argparse.Namespace) -> int:
     layout = DrillLayout.of(arguments.data)
     held = drill_lock.take_bare(layout)
     try:
-        with Parents() as parents:
+        with Parents() if boards.offered(layout) else nullcontext() as parents:
             cluster = ComposeCluster(layout, parents, Terminal().say)
             brokers.remove(cluster, arguments.id)
     finally:

@@ -43,7 +43,6 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     if containers.is_inside():
         layout = DrillLayout.of(layout.data)
-        boards.refuse_club(layout)
     definition = DRILLS[arguments.name]
     boards.check(layout, definition.name, arguments.replicas)  # Refuses a drill that needs other brokers than this board has.
     for number in ENDING:
@@ -53,6 +52,8 @@ def run(arguments: argparse.Namespace) -> int:
     else:
         held_lock = drill_lock.inherited(layout, arguments.lock)
     try:
+        if isinstance(layout, DrillLayout):
+            boards.check_site(layout)
         _ask(terminal, definition, language)
         from_page = arguments.lock is not None
         with processes.of(layout, held_lock.journal) as reached, working(texts.STILL_RUNNING.of(language)):

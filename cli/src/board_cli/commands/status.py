@@ -15,6 +15,7 @@ from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.deployment import containers, lock, memory
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.loopback import probe
+from board_cli.deployment.membership import stored
 from board_cli.deployment.purge_record import Record
 from board_cli.deployment.state import ProcessState, State, require_running
 from board_cli.drills import drill_lock
@@ -60,7 +61,8 @@ def run(arguments: argparse.Namespace) -> int:
     if layout.unfinished_republish_marker.exists():
         terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
         healthy = False
-    if resume_advice := layout.membership.unfinished:
+    membership = stored(layout.data) or layout.membership  # Under Compose, only a drill stores one.
+    if resume_advice := membership.unfinished:
         is_running = lock.holder(layout.drill_lock_file) is not None  # `./board brokers` holds the lock of the drills.
         terminal.say(f"brokers: {'one is being added or removed' if is_running else resume_advice}")
         healthy &= is_running  # A change of the brokers is a fault only if it was interrupted.

@@ -55,14 +55,15 @@ def check(layout: Layout, name: str, replicas: int) -> None:
     raise CliError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))
 
 
-def refuse_club(layout: DrillLayout) -> None:
-    """Raises CliError if staff have made the board a club's on its pages, which no variable of Docker Compose shows."""
+def check_site(layout: DrillLayout) -> None:
+    """Raises CliError if the running web service is a club's or public. Staff can choose the mode without any variable."""
     web = next(service for service in SERVICES.values() if service.keys)
     try:
-        is_club = probe(f"{layout.url(web)}/v1/site", SITE_SECONDS).json()["is_club"]
+        site = probe(f"{layout.url(web)}/v1/site", SITE_SECONDS).json()
+        is_off = site["is_club"] or site["is_public"]
     except (OSError, KeyError) as error:  # The exceptions of requests derive from OSError.
         raise CliError(f"{web.name} does not answer; see docker compose ps") from error
-    if is_club:
+    if is_off:
         raise CliError(OFF)
 
 

@@ -28,7 +28,7 @@ LIKES = Text("A1은 글 A에 누른 첫 번째 좋아요입니다", "A1 is the f
 
 # Processes.
 KILLED = Text("강제 종료", "killed")
-STOPPED = Text("종료", "stopped")
+STOPPED = Text("중지", "stopped")
 SHUTS_DOWN = Text("종료 요청", "told to stop")
 PAUSED = Text("일시 정지", "paused")
 RESUMED = Text("재개", "resumed")

@@ -3,8 +3,8 @@
 Usage: `python3 container_parent.py [--on-demand] COMMAND...`. It imports only the standard library, because the broker's image
 has nothing else of the board. Where drills are off (`drills_are_on`), it replaces itself with the command (ADR 0131).
 
-Docker must see the container as if the child were its first process. So signals are passed on, and when the child exits, this
-process exits with the same status, unless a drill has ended the child. Then it is started again.
+Docker must see the container as if the child were its first process. So SIGTERM and SIGINT are passed on, and when the child
+exits, this process exits with the same status. Only a child that a drill has ended is started again.
 
 A request is one line of JSON with `key` and `action`, and so is its response. The key is that of the drill which is running; the
 drill has written the key's digest to a volume. A fault is a lease: it lasts while the client keeps its connection open and sends
@@ -36,8 +36,7 @@ HOLD, SUSPEND, START = LEASES = ("hold", "suspend", "start")
 KILL, TERMINATE = "kill", "terminate"
 STATE, LOG = "state", "log"  # These change nothing. LOG returns the child's output from the byte offset `since`.
 SIGNALS = {KILL: signal.SIGKILL, TERMINATE: signal.SIGTERM}
-STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
-OTHER_SIGNALS = (signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2, signal.SIGCONT)
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)  # The children handle no others, and a container's first process ignores those.
 LEASE_SECONDS = 20.0  # A connection is closed after this long without a request or a heartbeat.
 SEND_SECONDS = 2.0
 CONNECTIONS_MAX = 16
@@ -85,7 +84,7 @@ class Parent:
         for descriptor in (self._log_reader, signal_writer):
             os.set_blocking(descriptor, False)
         signal.set_wakeup_fd(signal_writer)  # Python writes the number of each handled signal to this pipe.
-        for number in (*STOP_SIGNALS, *OTHER_SIGNALS, signal.SIGCHLD):
+        for number in (*STOP_SIGNALS, signal.SIGCHLD):
             signal.signal(number, lambda number, frame: None)
         listener.setblocking(False)
         self._selector = selectors.DefaultSelector()
@@ -129,10 +128,9 @@ class Parent:
 
     def _pass_signals_on(self) -> None:
         for number in os.read(self._signal_reader, READ_BYTES):
-            if number != signal.SIGCHLD:
-                self._signal(number)
             if number in STOP_SIGNALS:
                 self._is_stopping = True
+                self._signal(number)
                 self._signal(signal.SIGCONT)  # A suspended child must continue in order to shut down.
 
     def _copy_log(self) -> None:

@@ -19,7 +19,8 @@ from board_cli.scaling.running import RunningCluster
 class ComposeCluster(RunningCluster):
     """Starts and stops the spare broker itself, because there is no supervisor that follows the stored `Membership`."""
 
-    def __init__(self, layout: DrillLayout, parents: Parents, say: Callable[[str], None] | None = None) -> None:
+    def __init__(self, layout: DrillLayout, parents: Parents | None, say: Callable[[str], None] | None = None) -> None:
+        """Without `parents`, drills are off. The spare broker cannot run then, but it can still be removed from the cluster."""
         super().__init__(layout, say)
         self._parents, self._name = parents, layout.broker_name(SPARE_BROKER)
         self._lease: contextlib.ExitStack | None = None
@@ -27,7 +28,7 @@ class ComposeCluster(RunningCluster):
     def record(self, **changes: Any) -> None:
         replace(self.layout.membership, **changes).save(self.layout.data)
         is_wanted = SPARE_BROKER in self.layout.broker_ids
-        if is_wanted and self._lease is None:
+        if is_wanted and self._lease is None and self._parents is not None:
             self._lease = contextlib.ExitStack()
             self._lease.enter_context(self._parents.lease(self._name, START))
         elif not is_wanted and self._lease is not None:
@@ -37,5 +38,6 @@ class ComposeCluster(RunningCluster):
     def _state(self) -> State:
         """Return a state that lists only the spare broker, and only while it runs."""
         containers.require_up(self.layout)
-        pids = [reply["pid"] for reply in self._parents.ask(self._name, STATE).values() if reply["pid"]]
+        replies = {} if self._parents is None else self._parents.ask(self._name, STATE)
+        pids = [reply["pid"] for reply in replies.values() if reply["pid"]]
         return State(0, self.layout.port_base, phase="ready", processes=[ProcessState(self._name, "ready", pid) for pid in pids])

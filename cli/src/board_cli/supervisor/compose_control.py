@@ -9,8 +9,11 @@ import contextlib
 import os
 import signal
 import sys
+import time
 from pathlib import Path
+from typing import NoReturn
 
+from board_cli import __version__
 from board_cli.deployment.containers import DrillLayout
 from board_cli.drills import boards
 from board_cli.errors import CliError
@@ -21,7 +24,8 @@ from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.terminal import Terminal
 
-OWN_BROKER_IMAGE = "board/broker"  # Other images, such as Apache Kafka's, have no parent process.
+# Other images, such as Apache Kafka's or that of an earlier release, have no parent process.
+OWN_BROKER_IMAGES = ("board/broker", "board/broker:latest", f"board/broker:{__version__}")
 READY_FILE = Path("/dev/shm/ready")  # noqa: S108 - for the health check; the directory is empty whenever a container starts
 TICK_SECONDS = 3.0
 
@@ -31,17 +35,22 @@ def serve(layout: DrillLayout) -> None:
     for directory in (layout.control_token_file.parent, layout.drill_directory, layout.log_directory):
         directory.mkdir(exist_ok=True)
     layout.control_token_file.unlink(missing_ok=True)  # Without the token, web shows no buttons.
-    if not drills_are_on(os.environ):
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
+    with contextlib.closing(DrillBrokerRemover(layout, Terminal().say)) as remover:
+        if drills_are_on(os.environ):
+            _serve_control_port(layout, remover)
         layout.offered_file.unlink(missing_ok=True)
         READY_FILE.touch()
-        os.execvp("sleep", ["sleep", "infinity"])
-    has_own_brokers = os.environ["BOARD_COMPOSE_BROKER_IMAGE"].partition(":")[0] == OWN_BROKER_IMAGE
+        while layout.membership.is_of_drill:  # The drill was interrupted before drills were turned off.
+            remover.tick(layout.membership)
+            time.sleep(TICK_SECONDS)
+    os.execvp("sleep", ["sleep", "infinity"])  # It takes less memory than Python.
+
+
+def _serve_control_port(layout: DrillLayout, remover: DrillBrokerRemover) -> NoReturn:
+    has_own_brokers = os.environ["BOARD_COMPOSE_BROKER_IMAGE"] in OWN_BROKER_IMAGES
     write_atomically(layout.offered_file, " ".join(boards.under_compose(has_own_brokers=has_own_brokers)))
-    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
-    with (
-        contextlib.closing(Control(layout)) as control,
-        contextlib.closing(DrillBrokerRemover(layout, Terminal().say)) as remover,
-    ):
+    with contextlib.closing(Control(layout)) as control:
         READY_FILE.touch()
         while True:
             remover.tick(layout.membership)

@@ -339,7 +339,7 @@ def test_remote_visitors_are_told_that_drills_are_for_staff(
     assert [order["by"] for order in control.orders] == ["minji"]
     # A remote member may watch the run, but is not told that they can start a drill afterwards.
     page = member.get("/learn/12")
-    assert "Started by minji" in page.text and "data-follow" in page.html and "You can press" not in page.text
+    assert "Started by minji" in page.text and "data-follow" in page.html and "You can start yours" not in page.text
 
 
 def test_remote_member_is_told_how_to_become_staff(join: Any, control: ControlPort) -> None:
@@ -403,7 +403,10 @@ def test_commands_come_with_their_prerequisites_and_the_brokers_addresses(guest:
     assert "TimeoutException" in guest.get("/learn/4").text
 
 
-def test_under_compose_a_member_at_the_machine_starts_a_drill(join: Any, control: ControlPort, settings: Any) -> None:
+def test_under_compose_a_member_at_the_machine_starts_a_drill(
+    join: Any, control: ControlPort, settings: Any, monkeypatch
+) -> None:
+    monkeypatch.setenv("BOARD_COMPOSE_ADDRESS", "127.0.0.1")
     member = at_the_machine(join("jun_h"))
     settings.COMPOSE_BROKERS = PUBLISHED
     member.client.defaults["REMOTE_ADDR"] = "172.18.0.1"  # Docker's gateway.
@@ -414,17 +417,20 @@ def test_under_compose_a_member_at_the_machine_starts_a_drill(join: Any, control
     assert [order["name"] for order in control.orders] == ["leader-dies"]
 
 
-@pytest.mark.parametrize("reason", ["club", "no token", "other brokers"])
+@pytest.mark.parametrize("reason", ["club", "published", "proxy", "no token", "other brokers"])
 def test_under_compose_a_lesson_without_its_drill_shows_the_fault_as_a_command(
-    join: Any, control: ControlPort, settings: Any, reason: str
+    join: Any, control: ControlPort, settings: Any, monkeypatch, reason: str
 ) -> None:
     staff = join("minji", is_staff=True)
     settings.COMPOSE_BROKERS = PUBLISHED
-    if reason == "club":
+    monkeypatch.setenv("BOARD_COMPOSE_ADDRESS", "192.0.2.7" if reason == "published" else "127.0.0.1")
+    if reason == "proxy":
+        settings.PROXIES = ["192.0.2.1"]
+    elif reason == "club":
         settings.MODE = "club"
     elif reason == "no token":
         settings.CONTROL.token_file.unlink()
-    else:
+    elif reason == "other brokers":
         control.offered = ["one-post"]
     predict_and_start(staff)
     assert control.orders == [] and "docker compose kill broker-$id" in staff.get("/learn/12").text

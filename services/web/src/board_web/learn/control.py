@@ -11,7 +11,7 @@ from django.conf import settings
 from servicekit.rest.problems import Unavailable
 
 from board_web.clients.http import Refused, ask
-from board_web.deployment import Control
+from board_web.deployment import Control, is_published_on_loopback
 from board_web.site import mode
 
 RUNNING, FAILED = "running", "failed"
@@ -45,10 +45,13 @@ class NotPossible(Exception):
 
 
 def _port() -> Control | None:
-    """Return the control port, unless drills are off. Under Docker Compose they are off for a club, and without a token."""
+    """Return the control port, unless drills are off. Under Docker Compose they are only for a learner's own board."""
     port: Control | None = settings.CONTROL
-    is_off = port is not None and settings.COMPOSE_BROKERS and (mode.is_club() or not port.token_file.exists())
-    return None if is_off else port
+    if port is None or not settings.COMPOSE_BROKERS:
+        return port
+    # The container `drills` decides the same from its variables, but web may have been restarted alone with other ones.
+    is_on = is_published_on_loopback() and not settings.PROXIES and not mode.is_club() and port.token_file.exists()
+    return port if is_on else None
 
 
 def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> Any:
