@@ -8,7 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import TopicPartition
-from django.db import connections
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections, models
+from django.test.utils import isolate_apps
 from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.inbox import handling
 from servicekit.inbox.handling import handles, make_consumer
@@ -69,3 +71,29 @@ def test_a_log_whose_end_is_lost_is_accepted_only_after_a_republish(name):
     assert members() == ["eve"]
     rebuild(is_republished=True)
     assert (members(), ConsumedPosition.objects.get().next) == (["ada", "bob"], 2)
+
+
+@pytest.mark.parametrize(
+    "refer",
+    [
+        lambda model: models.ForeignKey(model, models.CASCADE),
+        lambda model: models.OneToOneField(model, models.SET_NULL, null=True, related_name="+"),
+        models.ManyToManyField,
+    ],
+)
+def test_a_model_is_refused_if_emptying_it_would_change_rows_that_no_event_brings_back(refer):
+    with isolate_apps("servicekit.inbox"):
+
+        class Post(models.Model):
+            class Meta:
+                app_label = "servicekit_inbox"
+
+        class Bookmark(models.Model):
+            post = refer(Post)
+
+            class Meta:
+                app_label = "servicekit_inbox"
+
+        with pytest.raises(ImproperlyConfigured, match=r"a rebuild empties Post, and .*Bookmark"):
+            rebuild_of(Post)
+        assert callable(rebuild_of(Post, Bookmark))

@@ -3,10 +3,11 @@
 All of it is one transaction. Readers see the old rows until it commits, the worker waits, and a failure changes nothing.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
-from django.db.models import Model
+from django.db.models import DO_NOTHING, ManyToOneRel, Model
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
@@ -25,7 +26,9 @@ def rebuild_of(*models: type[Model]) -> Rebuild:
 
     Name only models whose rows all come from events, in the inbox's database. Every handler is called again for every event in
     the log, so none may have another effect that must happen once. Topics that are named by a pattern are not supported.
+    Raises ImproperlyConfigured if another model refers to one of these, because emptying them would delete or change its rows.
     """
+    _refuse_dependents(models)
 
     def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
         inbox, servers = make_inbox(), bootstrap_servers()
@@ -45,6 +48,18 @@ def rebuild_of(*models: type[Model]) -> Rebuild:
             return result
 
     return rebuild
+
+
+def _refuse_dependents(models: Collection[type[Model]]) -> None:
+    for relation in (field for model in models for field in model._meta.get_fields(include_hidden=True)):
+        if isinstance(relation, ManyToOneRel) and relation.on_delete is not DO_NOTHING:
+            dependent = relation.field.model
+            # Django creates the model behind a ManyToManyField, and `auto_created` is then the model that has the field.
+            if (dependent._meta.auto_created or dependent) not in models:
+                raise ImproperlyConfigured(
+                    f"a rebuild empties {relation.model.__name__}, and {relation.field} refers to it. Name that model in "
+                    "rebuild_of too if its rows come from events; otherwise store only the id, in a plain field"
+                )
 
 
 def _rewind() -> dict[Partition, int]:
