@@ -79,7 +79,7 @@ def listens(project: Project, name: str) -> bool:
 
 
 def test_no_parent_process_runs_behind_a_proxy(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
-    member = new_member(project, "learner-behind-a-proxy")
+    member = new_member(project, "other-learner")
     try:
         with monkeypatch.context() as patch:
             patch.setenv("BOARD_PROXY", "192.0.2.1")
