@@ -16,7 +16,7 @@ def test_interrupted_build_is_not_cached_and_a_complete_one_is(tmp_path: Path, m
     def pack(contents: bytes, *, is_interrupted: bool) -> None:
         """Replace Node.js with a fake that writes `contents` to the archives, and may then be interrupted."""
 
-        def run(command: list[str], directory: Path, timeout_seconds: float) -> str:
+        def run(command: list[str], directory: Path, timeout_seconds: float, show: object) -> str:
             for name in parts.ARCHIVES:
                 (Path(command[-1]) / name).write_bytes(contents)
             if is_interrupted:
