@@ -130,4 +130,6 @@ def test_image_contains_only_the_broker_and_its_dependencies() -> None:
     installed = shell("cd /opt/venv/lib/*/site-packages && ls -d *.dist-info").lower().split()
     needed = {"tinykraft", "crc32c", "cramjam", "uvloop", "pyjwt", "cryptography", "cffi", "pycparser"}
     assert {name.partition("-")[0] for name in installed} == needed
-    assert shell("find /app /tmp /var/lib/kafka/data -mindepth 1; find /opt -name tests -o -name 'board*'") == ""
+    others = shell("find /app /tmp /var/lib/kafka/data -mindepth 1; find /opt -name tests -o -path '*/board*'")
+    # Of the board, it has only the parent process that docker-compose.yml starts for drills.
+    assert others.split() == ["/opt/board", "/opt/board/container_parent.py"]
