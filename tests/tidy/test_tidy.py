@@ -37,7 +37,9 @@ SEAM = (
     "clock/randomness.py",
     "storage/real.py",
     "storage/worker.py",
+    "storage/system_calls.py",
     "network/real.py",
+    "network/windows_loop.py",
     # A thread that reads the keys of OAUTHBEARER.
     "network/background_job.py",
     # A thread for codecs that cannot pause. It computes, and only how long that takes depends on the machine.
@@ -45,6 +47,7 @@ SEAM = (
     "node/runtime.py",
     # Clients outside a broker: their socket, their nonces, their token endpoint.
     "client/blocking.py",
+    "client/connecting.py",
     "client/offers.py",
     "client/security.py",
     "client/access_tokens.py",

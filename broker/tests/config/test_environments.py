@@ -138,6 +138,12 @@ def test_windows_path_gives_a_warning(path: str) -> None:
     assert "this is a path of Windows" in line
 
 
+@pytest.mark.parametrize(("path", "is_lost"), [(r"C:\kafka", True), (r".\tmp", True), (r"c:\\kafka", False), ("D:/kafka", False)])
+def test_on_windows_only_a_lost_backslash_gives_a_warning(path: str, is_lost: bool) -> None:
+    lines = BrokerConfig(combine(f"node.id=1\nlog.dirs={path}", {}, [])).doubtful_paths(windows=True)
+    assert [line.endswith("write / instead") for line in lines] == [True] * is_lost
+
+
 @pytest.mark.parametrize(
     ("given", "name", "value"),
     [

@@ -51,9 +51,10 @@ NOT_EXPANDED = (
     (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
     (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
     (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
-    # A properties file turns backslashes into escapes, so `\tmp` begins with a tab.
-    (re.compile(r"^[A-Za-z]:|[\\\t\n\r\f]"), "this is a path of Windows; write one of this system, with /"),
 )
+# A properties file turns backslashes into escapes, so `\tmp` begins with a tab, and `C:\kafka` becomes `C:kafka`.
+WINDOWS_PATH = (re.compile(r"^[A-Za-z]:|[\\\t\n\r\f]"), "this is a path of Windows; write one of this system, with /")
+LOST_BACKSLASH = (re.compile(r"^[A-Za-z]:(?![\\/])|[\t\n\r\f]"), "in a properties file, \\ begins an escape; write / instead")
 
 
 @dataclass(frozen=True)
@@ -222,10 +223,11 @@ class BrokerConfig:
             found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
         return found + ignored_lines(self._ignored)
 
-    def doubtful_paths(self) -> list[str]:
+    def doubtful_paths(self, *, windows: bool = False) -> list[str]:
         """Return a warning for each path that contains shell syntax. Like Kafka, this broker takes paths literally."""
         paths = {name: self.given_text(name) or "" for name in PATHS}
-        return [f"{name}={path}: {hint}" for name, path in paths.items() for sign, hint in NOT_EXPANDED if sign.search(path)]
+        doubts = (*NOT_EXPANDED, LOST_BACKSLASH if windows else WINDOWS_PATH)
+        return [f"{name}={path}: {hint}" for name, path in paths.items() for sign, hint in doubts if sign.search(path)]
 
     def value(self, name: str) -> Any:
         """The typed value of the setting with Kafka's name; the most common are attributes as well."""

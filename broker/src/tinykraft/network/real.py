@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import errno
 import os
-import resource
 import socket
 import sys
 import threading
@@ -13,11 +12,16 @@ from collections.abc import Callable
 from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory, SentFile
 
+if sys.platform != "win32":
+    import resource
+
 BACKLOG = 1024
 # The share of the file descriptor limit (RLIMIT_NOFILE, `ulimit -n`) for connections. A connection whose client stops reading
 # needs a second descriptor (`RealFileSender`), and log files need the rest.
 CONNECTIONS_SHARE = 1 / 3
 CONNECTIONS_MAX = 1_000_000
+# Windows has no limit on sockets, but each turn of the loop polls them all (`windows_loop`).
+WINDOWS_CONNECTIONS_MAX = 2_000
 # The connect time-out of an address; the system's would be minutes. Long enough to resend two lost packets.
 CONNECT_SECONDS = 5.0
 # The sendfile(2) of other systems reports partial sends and closed connections differently. There the bytes are copied.
@@ -25,11 +29,17 @@ USES_SENDFILE = sys.platform == "linux"
 COPY_BYTES = 128 * 1024
 
 
+def reuse_address(sock: socket.socket) -> None:
+    """Let a server bind the port of one that has just ended. Windows does so anyway; there the option shares a port in use."""
+    if sys.platform != "win32":
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+
+
 class RealListener:
     def __init__(self, loop: asyncio.AbstractEventLoop, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self._socket = socket.socket(family, socket.SOCK_STREAM)
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reuse_address(self._socket)
         try:
             self._socket.bind((host, port))
             self._socket.listen(BACKLOG)
@@ -82,16 +92,25 @@ class RealFileSender:
             if USES_SENDFILE:
                 count = os.sendfile(self._socket, file.fileno(), position, length)
             else:
-                count = os.write(self._socket, file.pread(min(length, COPY_BYTES), position))
+                count = self._send_copy(file.pread(min(length, COPY_BYTES), position))
         except BlockingIOError:
             return 0
         if not count:
             raise OSError(errno.EIO, "the file is shorter than it was")
         return count
 
+    def _send_copy(self, data: bytes) -> int:
+        # On Windows a socket is no file descriptor, so `os.write` cannot send.
+        borrowed = socket.socket(fileno=self._socket)
+        try:
+            borrowed.setblocking(False)
+            return borrowed.send(data)
+        finally:
+            borrowed.detach()
+
     def when_ready(self, callback: Callable[[], None]) -> None:
         if self._watched is None:
-            self._watched = os.dup(self._socket)
+            self._watched = socket.dup(self._socket)
         watched = self._watched
 
         def ready() -> None:
@@ -103,7 +122,7 @@ class RealFileSender:
     def close(self) -> None:
         if self._watched is not None:
             self._loop.remove_writer(self._watched)
-            os.close(self._watched)
+            socket.close(self._watched)
             self._watched = None
 
 
@@ -115,6 +134,8 @@ class RealNetwork:
 
     @property
     def connections_max(self) -> int:
+        if sys.platform == "win32":
+            return WINDOWS_CONNECTIONS_MAX
         files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         return CONNECTIONS_MAX if files == resource.RLIM_INFINITY else min(int(files * CONNECTIONS_SHARE), CONNECTIONS_MAX)
 

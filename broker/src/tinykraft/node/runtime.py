@@ -19,6 +19,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import BrokerConfig
 from tinykraft.network.real import RealNetwork
+from tinykraft.network.windows_loop import WindowsLoop
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
 from tinykraft.node.garbage import OLDEST_THRESHOLD, Freezer, stored_blocks
@@ -26,7 +27,7 @@ from tinykraft.storage.real import RealStorage, raise_descriptor_limit
 
 try:
     import uvloop
-except ImportError:  # PyPy, for instance
+except ImportError:  # Windows and PyPy have none.
     uvloop = None  # type: ignore[assignment]
 
 log = logging.getLogger("tinykraft.node")
@@ -35,6 +36,8 @@ MakeWorld = Callable[[asyncio.AbstractEventLoop], World]  # A `World` is a node'
 SWITCH_INTERVAL_S = 0.0005  # How long a thread may keep the GIL while another one waits; Python's default is 5 ms.
 # How long a broker that has failed may take to close its loop.
 END_TIMEOUT_S = 10
+# Only Windows has SIGBREAK, which Ctrl-Break sends.
+STOP_SIGNALS = [number for number in signal.Signals if number.name in ("SIGTERM", "SIGINT", "SIGBREAK")]
 
 
 class StartError(Exception):
@@ -134,7 +137,11 @@ def _report_threads_to(loop: asyncio.AbstractEventLoop) -> None:
 
 def run_loop(main: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine on uvloop or, if that is not installed, on asyncio's own slower loop."""
-    getattr(uvloop, "run", asyncio.run)(main)
+    if sys.platform == "win32":
+        with asyncio.Runner(loop_factory=WindowsLoop) as runner:
+            runner.run(main)
+    else:
+        getattr(uvloop, "run", asyncio.run)(main)
 
 
 def run(
@@ -173,7 +180,7 @@ def run(
             log.info("stopping")
             stop.set()
 
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number in STOP_SIGNALS:
             loop.add_signal_handler(number, on_signal)
         _report_threads_to(loop)
         try:

@@ -2,23 +2,26 @@
 
 A read with RWF_NOWAIT returns only cached bytes. Where that is not supported (overlayfs and tmpfs, systems other than Linux), and
 for bytes that the kernel itself will send, mincore(2) reports the cached pages. A page may still be evicted right afterwards.
+Windows has neither, so there every byte counts as cached.
 """
 
 import ctypes
 import errno
 import mmap
 import os
+import sys
 
 NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 # One call covers at most this much.
 PROBE_BYTES_MAX = 1 << 20
 
-_libc = ctypes.CDLL(None)
-_mmap, _mincore, _munmap = _libc.mmap, _libc.mincore, _libc.munmap
-_mmap.restype = ctypes.c_void_p
-_mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_int64]
-_mincore.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_char_p]
-_munmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t]
+if sys.platform != "win32":
+    _libc = ctypes.CDLL(None)
+    _mmap, _mincore, _munmap = _libc.mmap, _libc.mincore, _libc.munmap
+    _mmap.restype = ctypes.c_void_p
+    _mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_int64]
+    _mincore.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_char_p]
+    _munmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t]
 _MAP_FAILED = ctypes.c_void_p(-1).value
 # mincore(2) sets the lowest bit of the byte of each page that is in memory, and leaves the others undefined.
 _LOWEST_BIT = bytes(number & 1 for number in range(256))
@@ -27,6 +30,8 @@ _LOWEST_BIT = bytes(number & 1 for number in range(256))
 def cached_bytes(descriptor: int, length: int, position: int) -> int:
     """Return how many bytes from `position` on are cached, at most `length`; all of them if the kernel cannot tell."""
     length = min(length, PROBE_BYTES_MAX)
+    if sys.platform == "win32":
+        return length
     start = position - position % mmap.PAGESIZE
     size = position + length - start
     address = _mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, start)
@@ -41,7 +46,7 @@ def cached_bytes(descriptor: int, length: int, position: int) -> int:
 
 def read_without_waiting(descriptor: int, length: int, position: int) -> bytes | None:
     """Read up to the first uncached byte. Return None if such reads are unsupported, and raise OSError if it fails."""
-    if not NOWAIT:
+    if sys.platform == "win32" or not NOWAIT:
         return None
     buffer = bytearray(length)
     try:

@@ -4,15 +4,16 @@ A file's size is tracked here and every write goes to that position, so that a p
 O_APPEND, and no reader sees bytes beyond `size` after an error. The workers make single system calls that release the GIL, on
 duplicates of the descriptors, so a file may be closed meanwhile. Log files may use a quarter of the descriptor limit (`ulimit
 -n`); the rest is for connections and briefly opened files. There is no direct I/O, preallocation or memory mapping.
+`system_calls` has the calls that differ on Windows.
 """
 
 import contextlib
 import errno
-import fcntl
 import os
-import resource
 import shutil
+import sys
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import ClassVar, TypeVar
@@ -20,11 +21,16 @@ from typing import ClassVar, TypeVar
 from tinykraft.metrics import Summary
 from tinykraft.storage import page_cache
 from tinykraft.storage.port import Buffer, File, FsyncError, Fsyncs, Lane, OnDone, ReadError
+from tinykraft.storage.system_calls import OPEN_FLAGS, WINDOWS, lock_byte, native_path, pread, pwrite, retry_while_in_use
 from tinykraft.storage.worker import Worker
+
+if sys.platform != "win32":
+    import fcntl
+    import resource
 
 # POSIX lets writev take this many buffers at once (IOV_MAX on Linux).
 WRITE_BUFFERS_MAX = 1024
-# macOS before 11 has no pwritev.
+# Windows and macOS before 11 have no pwritev.
 HAS_PWRITEV = hasattr(os, "pwritev")
 # The errors with which a file system, such as a network share, reports that it has no F_FULLFSYNC.
 _NO_FULL_FSYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
@@ -33,6 +39,12 @@ OPEN_FILES_SHARE = 4
 OPEN_FILES_MIN, OPEN_FILES_MAX = 8, 16_384
 # macOS reports "unlimited" as the hard limit, but has a limit of its own (kern.maxfilesperproc), by default at least this.
 MACOS_LIMIT = 10_240
+# The C runtime of Windows has this many descriptors.
+WINDOWS_LIMIT = 8_192
+# On Windows nobody can read a locked byte, so the lock is far beyond the end of its file, which programs may then copy.
+LOCKED_BYTE = 1 << 30
+# How long a rename or a removal on Windows waits for this node's own fsyncs, which keep their files open.
+FSYNCS_TIMEOUT_S, FSYNCS_POLL_S = 30.0, 0.001
 FSYNCS_AT_ONCE = 16
 # How many reads wait for the disk at a time, and the size of the pieces they read.
 READERS, READ_BYTES = 4, 1 << 18
@@ -43,6 +55,8 @@ _T = TypeVar("_T")
 
 def raise_descriptor_limit() -> int:
     """Raise the soft limit on open files to the hard one, as a JVM does; returns the new limit."""
+    if sys.platform == "win32":
+        return WINDOWS_LIMIT
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     for wanted in (hard, MACOS_LIMIT):
         if resource.RLIM_INFINITY not in (soft, wanted) and wanted > soft:
@@ -53,8 +67,14 @@ def raise_descriptor_limit() -> int:
 
 
 def descriptor_limit() -> int:
+    if sys.platform == "win32":
+        return WINDOWS_LIMIT
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return soft if soft != resource.RLIM_INFINITY else OPEN_FILES_SHARE * OPEN_FILES_MAX
+
+
+def _open(path: str, flags: int) -> int:
+    return retry_while_in_use(os.open, native_path(path), flags | OPEN_FLAGS, 0o644)
 
 
 class RealFile:
@@ -64,7 +84,7 @@ class RealFile:
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        self._descriptor = _open(path, os.O_RDWR | os.O_CREAT)
         self._size = os.fstat(self._descriptor).st_size
         self._tail_is_dirty = False  # whether a failed write has left bytes beyond `_size`
 
@@ -91,7 +111,7 @@ class RealFile:
         """Continue after a short write, or when there are more buffers than one call accepts."""
         rest = b"".join(buffers)
         while written < length:
-            written += os.pwrite(self._descriptor, memoryview(rest)[written:], position + written)
+            written += pwrite(self._descriptor, memoryview(rest)[written:], position + written)
 
     def _cut_off(self, position: int) -> None:
         """Remove a partial write. When even that fails, the next append tries again before it writes."""
@@ -106,9 +126,9 @@ class RealFile:
         if length > available:
             length = max(0, available)
         try:
-            data = os.pread(self._descriptor, length, position)
+            data = pread(self._descriptor, length, position)
             while len(data) < length:
-                more = os.pread(self._descriptor, length - len(data), position + len(data))
+                more = pread(self._descriptor, length - len(data), position + len(data))
                 if not more:
                     break
                 data += more
@@ -140,7 +160,8 @@ class RealFile:
         _fsync(self._descriptor, self.path)
 
     def duplicate(self) -> int:
-        return os.dup(self._descriptor)
+        """Return a descriptor for a worker. On Windows a duplicate would share the offset, and its calls would block ours."""
+        return _open(self.path, os.O_RDWR) if WINDOWS else os.dup(self._descriptor)
 
     def close(self) -> None:
         if self._descriptor != _CLOSED:
@@ -149,7 +170,7 @@ class RealFile:
 
 
 class RealLock:
-    """A POSIX record lock, as in Kafka. Such a lock does not exclude its own process, so `_held` tracks this process's locks."""
+    """A record lock, as in Kafka. On POSIX it does not exclude its own process, so `_held` tracks this process's locks."""
 
     _held: ClassVar[set[str]] = set()
 
@@ -157,9 +178,9 @@ class RealLock:
         self._path = os.path.realpath(path)
         if self._path in self._held:
             raise BlockingIOError(f"{path} is locked by this process")
-        self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        self._descriptor = _open(path, os.O_RDWR | os.O_CREAT)
         try:
-            fcntl.lockf(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_byte(self._descriptor, LOCKED_BYTE)
         except OSError as error:
             os.close(self._descriptor)
             raise BlockingIOError(f"{path} is locked by another process") from error
@@ -174,17 +195,22 @@ class RealLock:
 class _FsyncLane:
     def __init__(self, lane: Lane, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
         self.worker = Worker(f"fsync-{lane.value}", call_soon_threadsafe)
-        # Each counter is increased by one thread, and never decreased.
-        self._jobs_taken = self._jobs_done = self._fsyncs_done = 0
+        self._fsyncs_done = 0  # Only the worker increases it.
         self.times = Summary()
+        self._jobs: deque[list[tuple[int, str]]] = deque()  # The descriptors of the unfinished jobs, oldest first.
 
     @property
     def fsyncs(self) -> Fsyncs:
-        return Fsyncs(self._jobs_taken - self._jobs_done, self._fsyncs_done)
+        return Fsyncs(len(self._jobs), self._fsyncs_done)
+
+    def holds(self, paths: Sequence[str]) -> bool:
+        """Return whether an unfinished job has one of these files open, or a file in one of these directories."""
+        prefixes = tuple(f"{path}/" for path in paths)
+        return any(f"{held}/".startswith(prefixes) for job in self._jobs.copy() for _, held in job)
 
     def take(self, descriptors: list[tuple[int, str]], done: OnDone) -> None:
         """fsync these descriptors, each with its path, and close them."""
-        self._jobs_taken += 1
+        self._jobs.append(descriptors)
         self.worker.take(lambda: self._fsync(descriptors), done)
 
     def _fsync(self, descriptors: list[tuple[int, str]]) -> None:
@@ -196,7 +222,7 @@ class _FsyncLane:
                 self._fsyncs_done += 1
         finally:
             _close_all(descriptors)
-            self._jobs_done += 1
+            self._jobs.popleft()
 
 
 class RealStorage:
@@ -208,7 +234,7 @@ class RealStorage:
     def __init__(self, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
         self._call_soon_threadsafe = call_soon_threadsafe
         self._lanes = {lane: _FsyncLane(lane, call_soon_threadsafe) for lane in Lane}
-        self._remover = _Remover(call_soon_threadsafe)
+        self._remover = _Remover(call_soon_threadsafe, self._when_closed)
         self._readers = Worker("read", call_soon_threadsafe, threads=READERS)
         self.open_files_max = max(OPEN_FILES_MIN, min(OPEN_FILES_MAX, descriptor_limit() // OPEN_FILES_SHARE))
         self.on_exhausted: Callable[[], bool] = lambda: False
@@ -229,7 +255,7 @@ class RealStorage:
                     raise
 
     def _open(self, path: str, flags: int) -> int:
-        return self._with_descriptor(lambda: os.open(path, flags | os.O_CLOEXEC, 0o644))
+        return self._with_descriptor(lambda: _open(path, flags))
 
     def open(self, path: str) -> RealFile:
         return self._with_descriptor(lambda: self._file(path))
@@ -253,54 +279,53 @@ class RealStorage:
         temporary = path + ".tmp"
         descriptor = self._open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
         try:
-            rest = memoryview(data)
-            while rest:
-                rest = rest[os.write(descriptor, rest) :]
-            if durable:
-                _full_fsync(descriptor)
+            _write_and_close(descriptor, data, durable=durable)
         except OSError:
-            os.unlink(temporary)
+            self.remove(temporary)
             raise
-        finally:
-            os.close(descriptor)
-        os.replace(temporary, path)
+        self.rename(temporary, path)
         if durable:
             self.fsync_directory(os.path.dirname(path))
 
     def exists(self, path: str) -> bool:
-        return os.path.exists(path)
+        return os.path.exists(native_path(path))
 
     def size(self, path: str) -> int:
-        return os.stat(path).st_size
+        return os.stat(native_path(path)).st_size
 
     def modified_ms(self, path: str) -> int:
-        return os.stat(path).st_mtime_ns // 1_000_000
+        return os.stat(native_path(path)).st_mtime_ns // 1_000_000
 
     def list_directory(self, path: str) -> list[str]:
-        return sorted(self._with_descriptor(lambda: os.listdir(path)))
+        return sorted(self._with_descriptor(lambda: os.listdir(native_path(path))))
 
     def make_directory(self, path: str) -> None:
-        os.makedirs(path, exist_ok=True)
+        os.makedirs(native_path(path), exist_ok=True)
 
     def rename(self, source: str, target: str) -> None:
-        os.rename(source, target)
+        self._when_closed(os.replace, source, target)
 
     def remove(self, path: str) -> None:
-        os.unlink(path)
+        self._when_closed(os.unlink, path)
 
     def remove_tree(self, path: str) -> None:
-        if os.path.isdir(path):
-            self._with_descriptor(lambda: shutil.rmtree(path))
+        if os.path.isdir(native_path(path)):
+            self._with_descriptor(lambda: self._when_closed(shutil.rmtree, path))
+
+    def _when_closed(self, call: Callable[..., None], *paths: str) -> None:
+        """Make a call that Windows refuses while the file is open: in a queued fsync, or briefly in another program."""
+        native = [native_path(path) for path in paths]
+        for _ in range(int(FSYNCS_TIMEOUT_S / FSYNCS_POLL_S) if WINDOWS else 0):
+            if not any(lane.holds(paths) for lane in self._lanes.values()):
+                break
+            time.sleep(FSYNCS_POLL_S)
+        retry_while_in_use(call, *native)
 
     def remove_soon(self, paths: Sequence[str], done: OnDone) -> None:
         self._remover.take(paths, done)
 
     def fsync_directory(self, path: str) -> None:
-        descriptor = self._open(path, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            _fsync(descriptor, path)
-        finally:
-            os.close(descriptor)
+        self._with_descriptor(lambda: self._fsync_path(path))
 
     def fsync_all(self, paths: Sequence[str]) -> None:
         # Fsync in parallel, because a file system's journal commits concurrent fsyncs together.
@@ -310,15 +335,18 @@ class RealStorage:
 
     @staticmethod
     def _fsync_path(path: str) -> None:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        # Windows cannot fsync a directory, as in Kafka, and fsyncs a file only if it is open for writing.
+        if WINDOWS and os.path.isdir(native_path(path)):
+            return
+        descriptor = _open(path, os.O_RDWR if WINDOWS else os.O_RDONLY)
         try:
             _fsync(descriptor, path)
         finally:
             os.close(descriptor)
 
     def space(self, path: str) -> tuple[int, int]:
-        status = os.statvfs(path)
-        return status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
+        usage = shutil.disk_usage(native_path(path))
+        return usage.total, usage.free
 
     def lock(self, path: str) -> RealLock:
         return self._with_descriptor(lambda: RealLock(path))
@@ -337,8 +365,8 @@ class RealStorage:
                 if not isinstance(file, RealFile):
                     raise TypeError(f"{file.path} was not opened by this storage")
                 descriptors.append((self._with_descriptor(file.duplicate), file.path))
-            for path in directories:
-                descriptors.append((self._open(path, os.O_RDONLY | os.O_DIRECTORY), path))
+            for path in () if WINDOWS else directories:
+                descriptors.append((self._open(path, os.O_RDONLY), path))
         except OSError as error:
             _close_all(descriptors)
             # Drop the traceback: its frames keep the generator `files` alive, and with it the file that it has open.
@@ -363,7 +391,7 @@ class RealStorage:
 
 def _full_fsync(descriptor: int) -> None:
     """Make a file durable. On macOS, fsync(2) leaves the data in the drive's cache, and only F_FULLFSYNC flushes that."""
-    if hasattr(fcntl, "F_FULLFSYNC"):
+    if sys.platform != "win32" and hasattr(fcntl, "F_FULLFSYNC"):
         try:
             fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
         except OSError as error:
@@ -381,6 +409,17 @@ def _fsync(descriptor: int, path: str) -> None:
         raise FsyncError(error.errno, error.strerror, path) from error
 
 
+def _write_and_close(descriptor: int, data: bytes, *, durable: bool) -> None:
+    try:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[os.write(descriptor, rest) :]
+        if durable:
+            _full_fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
 def _read_and_close(descriptor: int, length: int, position: int, path: str) -> None:
     """Bring these bytes into the page cache; the result is not used."""
     try:
@@ -394,10 +433,10 @@ def _read_and_close(descriptor: int, length: int, position: int, path: str) -> N
 
 
 def _read_piece(descriptor: int, scratch: memoryview, position: int) -> int:
-    """Read as many bytes as fit into `scratch`, and return their count. A Python for macOS before 11 has no preadv."""
+    """Read as many bytes as fit into `scratch`, and return their count. Windows and macOS before 11 have no preadv."""
     if hasattr(os, "preadv"):
         return os.preadv(descriptor, [scratch], position)
-    return len(os.pread(descriptor, len(scratch), position))
+    return len(pread(descriptor, len(scratch), position))
 
 
 def _close_all(descriptors: Sequence[tuple[int, str]]) -> None:
@@ -408,8 +447,9 @@ def _close_all(descriptors: Sequence[tuple[int, str]]) -> None:
 class _Remover:
     """Removes files off the node's thread: freeing the blocks of a large one takes a quarter of a second."""
 
-    def __init__(self, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
+    def __init__(self, call_soon_threadsafe: Callable[[Callable[[], None]], object], when_closed: Callable[..., None]) -> None:
         self._worker = Worker("remove", call_soon_threadsafe)
+        self._when_closed = when_closed
         self._closed = False
 
     def take(self, paths: Sequence[str], done: OnDone) -> None:
@@ -431,13 +471,13 @@ class _Remover:
         """Remove a tree file by file, so that `close` waits for one file at most."""
         if self._closed:
             return
-        if not os.path.isdir(path):
-            os.unlink(path)
+        if not os.path.isdir(native_path(path)):
+            self._when_closed(os.unlink, path)
             return
-        for name in os.listdir(path):
-            self._remove(os.path.join(path, name))
+        for name in os.listdir(native_path(path)):
+            self._remove(f"{path}/{name}")
         if not self._closed:
-            os.rmdir(path)
+            self._when_closed(os.rmdir, path)
 
     def close(self, *, finish: bool) -> None:
         self._closed = True

@@ -11,6 +11,7 @@ import time
 from contextlib import closing, suppress
 from typing import TypeVar
 
+from tinykraft_wire.client.connecting import connect
 from tinykraft_wire.client.exchange import ConnectionFailed, Exchange, LoginFailed, Outcome, RequestFailed
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.message import Request, Response
@@ -67,7 +68,7 @@ class BlockingConnection:
             raise self._exchange.failure
 
     def _connect(self, host: str, port: int) -> socket.socket:
-        plain = socket.create_connection((host, port), min(CONNECT_TIMEOUT_S, self._request_timeout_s))
+        plain = connect(host, port, min(CONNECT_TIMEOUT_S, self._request_timeout_s))
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self._security.tls is None:
             return plain

@@ -69,7 +69,7 @@ def main(argv: list[str]) -> int:
         # Skip the quorum checks for a formatted directory, so that a script that formats at every start survives quorum changes.
         is_skipped = options.ignore_formatted and storage.exists(f"{config.log_directory}/{MetaProperties.FILE}")
         voters = None if is_skipped else initial_voters(options, config, randomness.uuid4())
-        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:  # Ignored or suspect settings.
+        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths(windows=os.name == "nt")]:
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
         logs.claim()  # Creates and locks the directory, and reads an existing meta.properties into `logs.meta`.

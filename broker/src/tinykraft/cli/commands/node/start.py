@@ -103,7 +103,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         check_bootstrap_server(config)  # Finds out whether the node joins a quorum, or only names itself.
         find_host_name(config)
         _read_jaas_file(config)
-        for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:  # Ignored settings.
+        for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths(windows=os.name == "nt")]:
             log.warning(line)
         metrics = _metrics_address(options.metrics)
         if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:  # [1]: port
