@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-import uvloop
 from repeats import soak_after
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.port import Network
 from tinykraft.network.real import RealNetwork
 from tinykraft.network.simulated import SimulatedNetwork, Wires
+from tinykraft.node.runtime import new_loop
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 30.0
@@ -38,7 +38,7 @@ class Implementation:
 
 
 def real_implementation() -> Iterator[Implementation]:
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
 
     async def until(condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + TIMEOUT_S

@@ -12,16 +12,16 @@ import threading
 from typing import Any
 
 import pytest
-import uvloop
 from tinykraft.network import real
 from tinykraft.network.real import RealNetwork, look_up
+from tinykraft.node.runtime import new_loop
 
 # How many DNS lookups hang at once: more than the threads of libuv's pool.
 HANGING = 20
 
 
 def test_empty_host_listens_on_all_interfaces() -> None:
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     listener = RealNetwork(loop).listen("", 0, asyncio.BufferedProtocol)
     with socket.create_connection(("127.0.0.1", listener.port), 30):
         pass
@@ -31,7 +31,7 @@ def test_empty_host_listens_on_all_interfaces() -> None:
 
 @pytest.mark.skipif(not socket.has_ipv6, reason="this machine has no IPv6")
 def test_a_host_with_colons_is_ipv6() -> None:
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     try:
         listener = RealNetwork(loop).listen("::1", 0, asyncio.BufferedProtocol)
     except OSError as error:
@@ -42,7 +42,7 @@ def test_a_host_with_colons_is_ipv6() -> None:
 
 
 def test_a_listener_may_be_closed_before_and_after_it_accepts() -> None:
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     network = RealNetwork(loop)
     early = network.listen("127.0.0.1", 0, asyncio.BufferedProtocol)
     early.accept()
@@ -70,7 +70,7 @@ def test_a_name_server_that_hangs_holds_up_no_other_name(monkeypatch: pytest.Mon
         return system("127.0.0.1", *args, **options)
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     network = RealNetwork(loop)
     listener = network.listen("127.0.0.1", 0, asyncio.BufferedProtocol)
     failures: list[OSError] = []
@@ -107,7 +107,7 @@ def test_all_addresses_of_a_name_are_tried(monkeypatch: pytest.MonkeyPatch) -> N
     # Only the second address has a listener.
     found = [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **options: found)
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     network = RealNetwork(loop)
     listener = network.listen("127.0.0.1", 0, asyncio.BufferedProtocol)
     outcome: asyncio.Future[Any] = loop.create_future()
@@ -134,7 +134,7 @@ def test_lookup_puts_ipv4_addresses_first(monkeypatch: pytest.MonkeyPatch) -> No
     assert look_up("both") == ("10.0.0.2", "10.0.0.1", "2001:db8::1", "fe80::1%3")
 
 
-class SilentLoop(uvloop.Loop):
+class SilentLoop(asyncio.SelectorEventLoop):
     """An event loop whose connection attempts never complete."""
 
     def __init__(self) -> None:
@@ -162,7 +162,7 @@ def test_connection_attempt_times_out_for_each_address(monkeypatch: pytest.Monke
 
 
 def test_exception_in_the_failure_callback_is_not_swallowed() -> None:
-    loop = uvloop.new_event_loop()
+    loop = new_loop()
     heard: asyncio.Future[Any] = loop.create_future()
     loop.set_exception_handler(lambda _, context: heard.set_result(context["exception"]))
     listener = RealNetwork(loop).listen("127.0.0.1", 0, asyncio.BufferedProtocol)

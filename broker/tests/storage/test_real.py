@@ -5,9 +5,7 @@ own thread; `fsyncs(lane)` returns (waiting, done).
 """
 
 import errno
-import fcntl
 import os
-import resource
 import subprocess
 import sys
 import threading
@@ -21,8 +19,14 @@ import pytest
 from tinykraft.storage import real
 from tinykraft.storage.port import File, FsyncError, Lane, ReadError
 from tinykraft.storage.real import RealStorage
+from tinykraft.storage.system_calls import native_path
+
+if sys.platform != "win32":
+    import fcntl
+    import resource
 
 TIMEOUT_S = 30
+posix_only = pytest.mark.skipif(sys.platform == "win32", reason="it is about a call that Windows lacks")
 
 
 @pytest.fixture
@@ -38,6 +42,7 @@ def storage(calls: "SimpleQueue[Callable[[], None]]") -> Iterator[RealStorage]:
     made.close()
 
 
+@posix_only
 def test_a_short_write_is_continued(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = storage.open(str(tmp_path / "log"))
     monkeypatch.setattr(os, "pwritev", lambda fd, buffers, position: os.pwrite(fd, b"".join(buffers)[:3], position))
@@ -47,7 +52,7 @@ def test_a_short_write_is_continued(storage: RealStorage, tmp_path: Path, monkey
 
 
 def test_append_works_without_pwritev(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(os, "pwritev")
+    monkeypatch.delattr(os, "pwritev", raising=False)
     monkeypatch.setattr(real, "HAS_PWRITEV", False)
     file = storage.open(str(tmp_path / "log"))
     assert [file.append([b"abc", b"de"]), file.append([]), file.append([b"f"])] == [0, 5, 5]
@@ -55,6 +60,7 @@ def test_append_works_without_pwritev(storage: RealStorage, tmp_path: Path, monk
     file.close()
 
 
+@posix_only
 def test_a_full_disk_leaves_nothing_of_the_write(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "log"
     file = storage.open(str(path))
@@ -75,6 +81,7 @@ def test_a_full_disk_leaves_nothing_of_the_write(storage: RealStorage, tmp_path:
     file.close()
 
 
+@posix_only
 def test_a_tail_that_could_not_be_cut_off_is_never_read_and_cut_later(
     storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -102,6 +109,7 @@ def test_a_tail_that_could_not_be_cut_off_is_never_read_and_cut_later(
 
 
 @pytest.mark.parametrize("number", [errno.EIO, errno.ENOSPC])
+@posix_only
 def test_a_failed_fsync_is_reported(
     storage: RealStorage,
     calls: "SimpleQueue[Callable[[], None]]",
@@ -133,6 +141,7 @@ def test_a_failed_fsync_is_reported(
     file.close()
 
 
+@posix_only
 def test_fsync_without_a_descriptor_closes_its_file_generator(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -158,6 +167,7 @@ def test_fsync_without_a_descriptor_closes_its_file_generator(
     assert [error and error.errno for error in responses] == [errno.EMFILE]
 
 
+@posix_only
 def test_a_directory_that_is_gone_is_reported_by_the_callback(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path
 ) -> None:
@@ -167,6 +177,7 @@ def test_a_directory_that_is_gone_is_reported_by_the_callback(
     assert isinstance(responses[0], FileNotFoundError)
 
 
+@posix_only
 def test_fsync_leaks_no_descriptor(storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path) -> None:
     file = storage.open(str(tmp_path / "log"))
     before = len(os.listdir("/proc/self/fd"))
@@ -273,7 +284,7 @@ def test_failed_removal_is_reported_with_its_path(
     calls.get(timeout=TIMEOUT_S)()
     (error,) = responses
     assert error is not None
-    assert error.filename == str(tmp_path / "file")
+    assert error.filename == native_path(str(tmp_path / "file"))
 
 
 def test_a_loop_that_is_closed_is_no_error(tmp_path: Path) -> None:
@@ -297,6 +308,7 @@ sys.stdin.read()
 """
 
 
+@posix_only
 def test_lock_held_by_another_process_is_refused(storage: RealStorage, tmp_path: Path) -> None:
     """Apache Kafka also takes a POSIX lock, so no two brokers of either kind can share a directory."""
     path = str(tmp_path / ".lock")
@@ -311,6 +323,7 @@ def test_lock_held_by_another_process_is_refused(storage: RealStorage, tmp_path:
     storage.lock(path).release()
 
 
+@posix_only
 def test_lock_is_recognised_through_a_symlink(storage: RealStorage, tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "data")
@@ -326,6 +339,7 @@ def test_remove_tree_leaves_a_plain_file(storage: RealStorage, tmp_path: Path) -
     assert (tmp_path / "file").exists()
 
 
+@posix_only
 def test_write_buffer_limit_is_within_iov_max() -> None:
     assert os.sysconf("SC_IOV_MAX") >= real.WRITE_BUFFERS_MAX
 
@@ -339,7 +353,7 @@ def test_a_read_that_fails_names_the_file(storage: RealStorage, tmp_path: Path, 
         raise OSError(errno.EIO, "Input/output error")
 
     with monkeypatch.context() as patch:
-        patch.setattr(os, "pread", refuse)
+        patch.setattr(real, "pread", refuse)
         patch.setattr(os, "read", refuse)
         for read in (lambda: file.pread(3, 0), lambda: storage.read(path)):
             with pytest.raises(ReadError, match="Input/output") as caught:
@@ -386,6 +400,7 @@ print("fine")
 """
 
 
+@posix_only
 def test_descriptor_limit_is_raised_and_files_are_closed_when_it_is_reached(tmp_path: Path) -> None:
     command = [sys.executable, "-c", FEW_DESCRIPTORS, str(tmp_path), "100"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
@@ -402,6 +417,7 @@ def test_fsync_all_syncs_many_paths_and_reports_a_missing_one(storage: RealStora
 
 
 @pytest.mark.parametrize(("number", "expected"), [(0, ["full"]), (errno.ENOTSUP, ["full", "plain"]), (errno.EIO, ["full"])])
+@posix_only
 def test_f_fullfsync_falls_back_to_fsync_only_where_it_is_unsupported(
     storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, expected: list[str]
 ) -> None:
@@ -425,7 +441,7 @@ def test_f_fullfsync_falls_back_to_fsync_only_where_it_is_unsupported(
 def test_the_worker_reads_without_preadv(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delattr(os, "preadv")
+    monkeypatch.delattr(os, "preadv", raising=False)
     file = storage.open(str(tmp_path / "log"))
     file.append([bytes(real.READ_BYTES + 1)])
     responses: list[OSError | None] = []
@@ -436,6 +452,7 @@ def test_the_worker_reads_without_preadv(
 
 
 @pytest.mark.parametrize(("soft", "raised"), [(256, real.MACOS_LIMIT), (50_000, 50_000)])
+@posix_only
 def test_an_unlimited_hard_limit_is_not_taken_literally(monkeypatch: pytest.MonkeyPatch, soft: int, raised: int) -> None:
     limits = {resource.RLIMIT_NOFILE: (soft, resource.RLIM_INFINITY)}
     monkeypatch.setattr(resource, "getrlimit", limits.get)

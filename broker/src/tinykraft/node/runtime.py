@@ -135,13 +135,15 @@ def _report_threads_to(loop: asyncio.AbstractEventLoop) -> None:
     threading.excepthook = hook
 
 
+def new_loop() -> asyncio.AbstractEventLoop:
+    """Return a uvloop or, if that is not installed, one of asyncio's own slower loops."""
+    return WindowsLoop() if sys.platform == "win32" else (uvloop or asyncio).new_event_loop()
+
+
 def run_loop(main: Coroutine[Any, Any, None]) -> None:
-    """Run a coroutine on uvloop or, if that is not installed, on asyncio's own slower loop."""
-    if sys.platform == "win32":
-        with asyncio.Runner(loop_factory=WindowsLoop) as runner:
-            runner.run(main)
-    else:
-        getattr(uvloop, "run", asyncio.run)(main)
+    """Run a coroutine on a new loop."""
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(main)
 
 
 def run(

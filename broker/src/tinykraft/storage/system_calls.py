@@ -14,7 +14,7 @@ from typing import TypeVar
 
 WINDOWS = sys.platform == "win32"
 # How long another program may keep a file open before a call on it fails, and the pause between two attempts.
-IN_USE_TIMEOUT_S, IN_USE_POLL_S = 2.0, 0.002
+IN_USE_TIMEOUT_S, IN_USE_POLL_S = 2.0, 0.01
 # The errors with which Windows reports an open file. A directory is not empty while a removed file in it is still open.
 IN_USE = frozenset({errno.EACCES, errno.ENOTEMPTY} if WINDOWS else ())
 EXTENDED_PREFIX = "\\\\?\\"
