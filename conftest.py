@@ -11,7 +11,9 @@ import playground
 import simulation
 
 # A failed assertion in a helper of these suites shows its values, as one in a test does.
-pytest.register_assert_rewrite("browser", "compose", "conformance", "crash", "e2e", "kubernetes", "model", "promises", "system")
+pytest.register_assert_rewrite(
+    "browser", "compose", "conformance", "crash", "e2e", "kubernetes", "model", "promises", "system", "windows"
+)
 
 # Hypothesis and tracebacks keep the Kafka clients of finished tests alive.
 guard_against_crash_at_exit()

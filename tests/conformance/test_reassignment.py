@@ -330,8 +330,10 @@ def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeyp
     three.remove_rates()
 
 
-@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
-def test_an_interrupted_rebalance_continues(three: Three, ending: signal.Signals) -> None:
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows cannot send SIGINT to one process")
+@pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
+def test_an_interrupted_rebalance_continues(three: Three, name: str) -> None:
+    ending = signal.Signals[name]
     topic = three.create("1,1,1", filled=True)
     throttles.alter_brokers(three.client, [1], {throttles.RATES[0]: "7"})
     wait_until(three.throttles, "the operator's own rate")

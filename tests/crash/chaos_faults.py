@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from pathlib import Path
 
+import psutil
 from crash.chaos_load import PARTITIONS, TOPIC, Load
 from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
@@ -120,7 +120,7 @@ class Faults:
         pids = [self._cluster.brokers[node_id].pid for node_id in victims]
         self._cluster.kill(*victims)
         for pid in pids:
-            assert not Path(f"/proc/{pid}").exists(), f"process {pid} is still there"
+            assert not psutil.pid_exists(pid), f"process {pid} is still there"
         return f"{_names(victims)} gone"
 
     # Pausing, cutting, restarting.
@@ -143,8 +143,8 @@ class Faults:
 
     def _pause(self, victim: int) -> None:
         self._cluster.pause(victim)
-        stat = Path(f"/proc/{self._cluster.brokers[victim].pid}/stat")
-        wait_until(lambda: stat.read_text().rpartition(")")[2].split()[0] == "T", f"{stat} says stopped")
+        process = psutil.Process(self._cluster.brokers[victim].pid)
+        wait_until(lambda: process.status() == psutil.STATUS_STOPPED, f"process {process.pid} to be stopped")
 
     def _cut_off(self) -> str:
         victim = self._some_leader()
@@ -205,7 +205,7 @@ class Faults:
         for node_id in self._rng.sample(self._cluster.ids, len(self._cluster.ids)):
             pid = self._cluster.brokers[node_id].pid
             self._cluster.stop(node_id)
-            assert not Path(f"/proc/{pid}").exists()
+            assert not psutil.pid_exists(pid)
             self._wait_until_fenced(node_id)
             self._cluster.start(node_id)
         return "each was gone and led nothing meanwhile"

@@ -4,7 +4,7 @@ The n-th record of a key has the value n. So a worker that copies and a worker t
 topics: 1, 2, 3, … for every key. Anything else is a loss, a duplicate or an aborted record. The workers are in `workers/`.
 """
 
-import signal
+import contextlib
 import subprocess
 import sys
 import threading
@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 
+import psutil
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from crash.chaos_load import QUIET
 from tinykraft.cli.client.cluster import Cluster as Connections
@@ -21,6 +22,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from waiting import TIMEOUT_SECONDS, wait_until
 
+KILLED = -9  # The exit status after SIGKILL.
 PROGRAMS = Path(__file__).with_name("workers")
 INPUT, OUTPUTS, GROUP = "in", ("out-a", "out-b"), "workers"
 PARTITIONS, WORKERS, KEYS = 3, 2, 12
@@ -132,7 +134,7 @@ class Workers:
         for number in range(WORKERS):
             process = self._processes.get(number)
             if process is None or process.poll() is not None:
-                if process is not None and process.returncode != -signal.SIGKILL:
+                if process is not None and process.returncode != KILLED:
                     print(f"worker {number} has ended with {process.returncode}: {self.log_tail(number)}", flush=True)
                 with self._log(number).open("ab") as log:
                     state = self._directory / f"state-{number}"
@@ -145,9 +147,19 @@ class Workers:
     def log_tail(self, number: int) -> str:
         return self._log(number).read_text(errors="replace")[-1500:]
 
-    def signal(self, number: signal.Signals, workers: Sequence[int] = range(WORKERS)) -> None:
+    def pause(self) -> None:
+        self._call(psutil.Process.suspend, range(WORKERS))
+
+    def resume(self, workers: Sequence[int] = range(WORKERS)) -> None:
+        self._call(psutil.Process.resume, workers)
+
+    def _call(self, method: Callable[[psutil.Process], None], workers: Sequence[int]) -> None:
         for worker in workers:
-            self._processes[worker].send_signal(number)
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process = psutil.Process(self._processes[worker].pid)
+                # On Windows, the python.exe of a virtual environment only starts the real one.
+                for member in (process, *process.children()):
+                    method(member)
 
     def kill(self) -> None:
         for process in self._processes.values():
@@ -195,10 +207,10 @@ class Application:
         found: list[int] = []
 
         def is_caught() -> bool:
-            self.workers.signal(signal.SIGSTOP)
+            self.workers.pause()
             found.extend(coordinators_of(self._cluster, ["Ongoing"]) or ())
             if not found:
-                self.workers.signal(signal.SIGCONT)
+                self.workers.resume()
             return bool(found)
 
         self.run_until(is_caught, "a transaction is open")

@@ -176,7 +176,7 @@ def broker(tmp_path: Path) -> Iterator[BrokerProcess]:
 
 
 @pytest.mark.timeout(TEST_SECONDS)
-def test_nothing_acknowledged_is_lost(kafka_jars: str, broker: BrokerProcess) -> None:
+def test_nothing_acknowledged_is_lost(has_dump_log: bool, broker: BrokerProcess) -> None:
     rng = random.Random(SEED)
     print(f"BOARD_SEED={SEED}")
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
@@ -204,10 +204,12 @@ def test_nothing_acknowledged_is_lost(kafka_jars: str, broker: BrokerProcess) ->
     check(load, found)
     assert committed_offset(broker.bootstrap_servers) == load.committed
     broker.stop()
+    assert sum(name.suffix == ".log" for name in (broker.data / "idempotent-0").iterdir()) > 1  # The log has rolled.
+    if not has_dump_log:
+        return
     assert dump_log_problems(broker.data) == []
     counts = record_counts(broker.data)
     assert counts["idempotent", 0] == load.sent["idempotent"]
     for topic, (partitions, _) in PRODUCERS.items():
         for index in range(partitions):
             assert counts[topic, index] == sum(place[:2] == (topic, index) for place in found)
-    assert sum(name.suffix == ".log" for name in (broker.data / "idempotent-0").iterdir()) > 1  # The log has rolled.

@@ -58,7 +58,7 @@ def inject_faults(load: Load, faults: Faults, rng: random.Random, count: int) ->
 
 @pytest.mark.timeout(120 + 60 * FAULTS)
 @pytest.mark.parametrize("count", [FAULTS])
-def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Path, count: int) -> None:
+def test_nothing_acknowledged_is_lost_in_a_cluster(has_dump_log: bool, tmp_path: Path, count: int) -> None:
     rng = random.Random(SEED)
     say(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={count}")
     with Cluster(3, OVERRIDES, tmp_path, partitionable=True) as cluster:
@@ -82,4 +82,5 @@ def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Pa
         say(f"{dict(faults.made)}: {load.acknowledged_count} acknowledged, {sum(load.sent)} sent")
     assert high_watermark_problems(cluster, found) == []
     assert directory_problems(cluster) == []
-    assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []
+    if has_dump_log:
+        assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []

@@ -8,7 +8,6 @@ written. `catch_up` waits for new output, `freeze_in_a_transaction` pauses the w
 `finish` asserts that nothing was lost or duplicated. `cluster.mend()` brings failed brokers back.
 """
 
-import signal
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -47,7 +46,7 @@ ZOMBIE_SECONDS = 12
 Fault = Callable[[Cluster, Application, int], None]
 
 
-# Each fault is called with all workers paused, and gets the node id of an open transaction's coordinator. SIGCONT resumes the
+# Each fault is called with all workers paused, and gets the node id of an open transaction's coordinator. `resume` resumes the
 # workers.
 
 
@@ -75,30 +74,30 @@ def kill_a_leader(cluster: Cluster, application: Application, coordinator: int) 
 
 def kill_all_brokers(cluster: Cluster, application: Application, coordinator: int) -> None:
     cluster.kill(*cluster.ids)
-    application.workers.signal(signal.SIGCONT)
+    application.workers.resume()
 
 
 def stop_the_coordinator_cleanly(cluster: Cluster, application: Application, coordinator: int) -> None:
-    application.workers.signal(signal.SIGCONT)
+    application.workers.resume()
     cluster.stop(coordinator)
 
 
 def make_zombies(cluster: Cluster, application: Application, coordinator: int) -> None:
     """Pause each worker in turn until it has lost its partitions and its transaction, and then resume it."""
     for zombie in range(WORKERS):
-        application.workers.signal(signal.SIGCONT, [worker for worker in range(WORKERS) if worker != zombie])
+        application.workers.resume([worker for worker in range(WORKERS) if worker != zombie])
         end = time.monotonic() + ZOMBIE_SECONDS
         application.run_until(lambda end=end: time.monotonic() > end, "the zombie's time is over")
-        application.workers.signal(signal.SIGCONT)
+        application.workers.resume()
         application.catch_up()
         application.freeze_in_a_transaction()
-    application.workers.signal(signal.SIGCONT)
+    application.workers.resume()
 
 
 def _kill_broker(cluster: Cluster, application: Application, node_id: int) -> None:
     """Kill a broker and wait until the application catches up without it."""
     cluster.kill(node_id)
-    application.workers.signal(signal.SIGCONT)
+    application.workers.resume()
     application.catch_up()
 
 
@@ -173,10 +172,11 @@ def test_a_copy_is_exact_after_its_workers_and_its_coordinator_were_killed(tmp_p
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("application", COMMANDS)
-def test_output_is_exactly_once_after_every_kind_of_fault(kafka_jars: str, tmp_path: Path, application: str) -> None:
+def test_output_is_exactly_once_after_every_kind_of_fault(has_dump_log: bool, tmp_path: Path, application: str) -> None:
     cluster = survive(COMMANDS[application](tmp_path), ALL_FAULTS, tmp_path)
     directories = [cluster.brokers[node_id].data for node_id in cluster.ids]
     assert any(aborted_transactions(directories[0]).values())
     # All other topics are internal ones that may be compacted, so dump-log must allow gaps in their offsets.
     compacted = {path.name.rpartition("-")[0] for path in directories[0].iterdir()} - {INPUT, *OUTPUTS}
-    assert dump_log_problems(*directories, compacted=compacted) == []
+    if has_dump_log:
+        assert dump_log_problems(*directories, compacted=compacted) == []

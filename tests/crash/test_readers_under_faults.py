@@ -12,8 +12,8 @@ import os
 import random
 import threading
 import time
-from pathlib import Path
 
+import psutil
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 from crash.reading import TOPIC, FromTheStart, Reader, Stopping, Writer, finish
@@ -43,10 +43,10 @@ class Memory(threading.Thread):
         while not self._ended.wait(0.1):
             for broker in self._cluster.brokers.values():
                 try:
-                    pages = int(Path(f"/proc/{broker.pid}/statm").read_text().split()[1])
-                except (AssertionError, OSError, IndexError):
+                    resident = psutil.Process(broker.pid).memory_info().rss
+                except (AssertionError, psutil.Error):
                     continue  # It is not running.
-                self.most = max(self.most, pages * os.sysconf("SC_PAGE_SIZE") / 1e6)
+                self.most = max(self.most, resident / 1e6)
 
     def end(self) -> None:
         self._ended.set()

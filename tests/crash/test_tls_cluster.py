@@ -4,6 +4,7 @@ import socket
 from contextlib import ExitStack
 from pathlib import Path
 
+import psutil
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from tinykraft.testing import BrokerProcess, Cluster
@@ -50,8 +51,7 @@ def test_no_record_is_lost_with_a_killed_leader(tmp_path: Path) -> None:
 
 
 def resident_mb(pid: int) -> float:
-    (line,) = (line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmRSS"))
-    return int(line.split()[1]) / 1000
+    return psutil.Process(pid).memory_info().rss / 1e6
 
 
 @pytest.mark.soak

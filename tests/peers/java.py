@@ -6,13 +6,13 @@ Needs a JDK 17+ and, for the first use, Maven. KAFKA_PEER_LIBS names a directory
 """
 
 import atexit
-import fcntl
 import hashlib
 import os
 import select
 import shutil
 import struct
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -44,6 +44,8 @@ class PeerMissing(Exception):
 
 def libs() -> Path:
     """The directory of Kafka's jars, downloaded on first use; PeerMissing says what is lacking."""
+    if sys.platform == "win32":
+        raise PeerMissing("the tests start Java only on POSIX systems")
     if shutil.which("javac") is None:
         raise PeerMissing("a Java Development Kit, 17 or newer, is not installed (Debian: default-jdk-headless)")
     named = os.environ.get("KAFKA_PEER_LIBS")
@@ -92,6 +94,8 @@ def _downloaded(home: Path, wanted: Sequence[tuple[str, ...]]) -> Path:
 @contextmanager
 def _alone_in(directory: Path) -> Iterator[None]:
     """Lock the directory against other test sessions."""
+    import fcntl  # Windows has none, and imports this module too.
+
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

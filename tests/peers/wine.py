@@ -21,7 +21,7 @@ VERSION = os.environ.get("BOARD_WINDOWS_PYTHON", "3.13")
 WHEELS = (
     *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "tzdata", "colorama"),
     *("aiokafka", "confluent-kafka", "kafka-python", "kio", "lz4", "python-snappy", "zstandard"),
-    *("hypothesis", "pytest", "pytest-timeout", "requests"),
+    *("hypothesis", "psutil", "pytest", "pytest-timeout", "requests"),
 )
 NEEDED = {"wine": "Debian: wine and wine64", "ld": "Debian: binutils", "micromamba": "see mamba.readthedocs.io"}
 # Debian 12's Wine 8 lacks CopyFile2, and parts of WMI. Where those are absent, shutil and platform use older calls.

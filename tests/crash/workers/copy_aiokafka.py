@@ -5,8 +5,8 @@ fences a worker, and each of the two has fixed partitions. It aborts some transa
 """
 
 import asyncio
+import faulthandler
 import itertools
-import signal
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
@@ -30,7 +30,7 @@ async def main(bootstrap_servers: str, number: str) -> None:
         consumer.assign([TopicPartition("in", index) for index in range(int(number), PARTITIONS, WORKERS)])
         transactions = itertools.count(1)
         while True:
-            signal.alarm(WATCHDOG_SECONDS)
+            faulthandler.dump_traceback_later(WATCHDOG_SECONDS, exit=True)
             batches = await consumer.getmany(timeout_ms=1000, max_records=100)
             if not batches:
                 continue

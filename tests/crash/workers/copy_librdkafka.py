@@ -3,8 +3,8 @@
 Arguments: bootstrap servers, the worker's number. It aborts some transactions on purpose, and ends at an error that is fatal.
 """
 
+import faulthandler
 import itertools
-import signal
 import sys
 import time
 from collections.abc import Callable
@@ -51,11 +51,11 @@ def copy(producer: Producer, consumer: Consumer, messages: list[Message]) -> Non
         positions[message.partition()] = TopicPartition("in", message.partition(), message.offset() + 1)
         for topic in ("out-a", "out-b"):
             producer.produce(topic, message.value(), message.key())
-    signal.alarm(WATCHDOG_SECONDS)
+    faulthandler.dump_traceback_later(WATCHDOG_SECONDS, exit=True)
     try:
         retried(lambda: producer.send_offsets_to_transaction(list(positions.values()), consumer.consumer_group_metadata()))
     finally:
-        signal.alarm(0)
+        faulthandler.cancel_dump_traceback_later()
     producer.flush()
     time.sleep(WORK_SECONDS)
 
