@@ -7,7 +7,7 @@ is a separate fsync queue: the partitions have one, and the metadata quorum anot
 import errno
 
 import pytest
-from tinykraft.clock.simulated import SimulatedClock
+from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.log.failure import LogDirFailure
 from tinykraft.node.disk_watch import CHECK_MS, HANGS_MS, DiskWatch
 from tinykraft.storage.port import Lane
@@ -19,11 +19,12 @@ class World:
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
-        self.storage = SimulatedStorage(self.clock)
+        self.process = NodeClock(self.clock)
+        self.storage = SimulatedStorage(self.process)
         self.storage.make_directory("/data")
         self.file = self.storage.open("/data/log")
         self.failures: list[LogDirFailure] = []
-        self.watch = DiskWatch(self.storage, self.clock, "/data", self.failures.append)
+        self.watch = DiskWatch(self.storage, self.process, "/data", self.failures.append)
         self.watch.start()
 
     def run(self, milliseconds: int) -> None:
@@ -81,3 +82,15 @@ def test_stopped_watch_reports_nothing(world: World) -> None:
     world.watch.stop()
     world.run(10 * HANGS_MS)
     assert world.failures == []
+
+
+@pytest.mark.parametrize(("fsync_ms", "failures"), [(2 * CHECK_MS, 0), (1000 * HANGS_MS, 1)])
+def test_freeze_does_not_count_as_waiting_for_the_disk(world: World, fsync_ms: int, failures: int) -> None:
+    world.fsync(fsync_ms)
+    world.process.pause()
+    world.run(100 * HANGS_MS)
+    world.process.resume()
+    world.run(HANGS_MS - 2 * CHECK_MS)
+    assert world.failures == []
+    world.run(CHECK_MS)
+    assert len(world.failures) == failures

@@ -160,6 +160,15 @@ def test_lasting_duplicate_registration_stops_the_broker(world: World) -> None:
     assert world.asked == []
 
 
+def test_freeze_does_not_count_toward_the_wait_for_a_duplicate(world: World) -> None:
+    for pause_ms in (0, 100 * REGISTRATION_TIMEOUT_MS):
+        world.turn(pause_ms)
+        world.register(ErrorCode.DUPLICATE_BROKER_REGISTRATION)
+        world.turn(RETRY_MS)
+    world.register()
+    assert world.heard == ["registered"]
+
+
 def test_broker_registers_again_after_a_stale_epoch_error(serving: World) -> None:
     serving.turn(INTERVAL_MS)
     serving.beat(ErrorCode.STALE_BROKER_EPOCH)

@@ -2,6 +2,7 @@
 
 A broker with a slow disk keeps serving: heartbeats do not wait for it, and acknowledged records are in the page caches of the
 ISR. A disk that hangs is reported to `on_failure`, as if an fsync had returned an error (docs/adr/0012). Kafka just waits.
+The watch counts its own checks and not the time between them, so a process that was frozen does not blame the disk.
 """
 
 import errno
@@ -23,13 +24,12 @@ class DiskWatch:
         self._directory = directory
         self._on_failure = on_failure
         self._timer: Timer | None = None
-        # By lane (a queue of fsyncs, for partitions or for the quorum): the completed count, and the time of the last progress.
+        # By lane (a queue of fsyncs, for partitions or for the quorum): the completed count, and the checks since it grew.
         self._done = dict.fromkeys(Lane, 0)
-        self._progress_ms = dict.fromkeys(Lane, 0)
+        self._stalled_checks = dict.fromkeys(Lane, 0)
 
     def start(self) -> None:
-        self._progress_ms = dict.fromkeys(Lane, self._clock.monotonic_ms())
-        self._check()
+        self._timer = self._clock.call_at(self._clock.monotonic_ms() + CHECK_MS, self._check)
 
     def stop(self) -> None:
         if self._timer is not None:
@@ -37,13 +37,12 @@ class DiskWatch:
             self._timer = None
 
     def _check(self) -> None:
-        now = self._clock.monotonic_ms()
         for lane in Lane:
             waiting, done = self._storage.fsyncs(lane)
-            if not waiting or done != self._done[lane]:
-                self._done[lane], self._progress_ms[lane] = done, now
-        if now - min(self._progress_ms.values()) >= HANGS_MS:
+            is_stalled = waiting and done == self._done[lane]
+            self._done[lane], self._stalled_checks[lane] = done, self._stalled_checks[lane] + 1 if is_stalled else 0
+        if max(self._stalled_checks.values()) * CHECK_MS >= HANGS_MS:
             why = f"no fsync completed for {HANGS_MS // 1000} s: the disk hangs"
             self._on_failure(LogDirFailure(self._directory, OSError(errno.ETIMEDOUT, why)))
             return
-        self._timer = self._clock.call_at(now + CHECK_MS, self._check)
+        self.start()

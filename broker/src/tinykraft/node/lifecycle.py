@@ -26,6 +26,7 @@ HEARTBEAT_VERSION = 2
 RETRY_MS = 50
 # A broker that shuts down stops waiting for permission when no controller has responded for this long.
 NOBODY_MS = 700
+RETRY_MS_MAX = 1000  # The most that one retry counts toward the wait for a duplicate's session; the rest was a freeze.
 NO_EPOCH = -1
 # Errors that no retry resolves, and what to change.
 FATAL = {
@@ -184,8 +185,10 @@ class Lifecycle:
         """Return whether to keep waiting. Our registration from before a restart expires, but another broker's stays."""
         now = self._clock.monotonic_ms()
         if self._duplicate_since_ms is None:
-            self._duplicate_since_ms = now
+            self._duplicate_since_ms = self._last_heard_ms = now
             log.warning("a broker with node.id=%d is already registered; waiting for its session to expire", self._node_id)
+        self._duplicate_since_ms += max(0, now - self._last_heard_ms - RETRY_MS_MAX)
+        self._last_heard_ms = now
         return now - self._duplicate_since_ms < self._registration_timeout_ms
 
     def _on_heartbeat_response(self, response: BrokerHeartbeatResponse) -> None:
