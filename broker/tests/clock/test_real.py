@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from tinykraft.clock.real import RealClock
 
@@ -45,3 +45,17 @@ def test_wall_and_monotonic_time_are_in_milliseconds() -> None:
         assert all(isinstance(reading, int) for reading in readings)
 
     asyncio.run(run())
+
+
+def test_timer_that_the_loop_fires_early_waits_for_the_rest_of_its_time() -> None:
+    """While a Mac sleeps, uvloop's clock runs on and `time.monotonic` stands still."""
+    loop, callback = Mock(), Mock()
+    with patch("time.monotonic_ns", return_value=1_000_000_000) as monotonic_ns:
+        timer = RealClock(loop).call_at(9000, callback)
+        monotonic_ns.return_value = 3_000_000_000
+        second_handle = loop.call_later.return_value = Mock()
+        loop.call_later.call_args.args[1]()
+        assert [call.args[0] for call in loop.call_later.call_args_list] == [8, 6]
+        timer.cancel()
+        second_handle.cancel.assert_called_once()
+    callback.assert_not_called()
