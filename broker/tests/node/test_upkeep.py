@@ -4,6 +4,9 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+from tinykraft.clock import simulated
+from tinykraft.clock.grace_period import GRACE_MS, PAUSE_MS
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
@@ -81,3 +84,14 @@ def test_no_task_runs_after_the_stop() -> None:
     clock.run_until(PRODUCER_EXPIRATION_CHECK_MS * 2)
     assert parts.done == before
     assert clock.next_ms() is None
+
+
+def test_retention_and_producer_expiry_wait_after_a_long_sleep(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, parts, tasks = upkeep()
+    tasks.start()
+    monkeypatch.setattr(simulated, "WALL_START_MS", simulated.WALL_START_MS + 30 * PAUSE_MS)
+    clock.run_until(GRACE_MS)
+    assert set(parts.done) == {"flush", "checkpoint", "clean"}
+    clock.run_until(2 * PRODUCER_EXPIRATION_CHECK_MS)
+    assert parts.done["retention"] > 0
+    assert parts.done["expire"] == 1

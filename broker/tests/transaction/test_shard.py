@@ -13,6 +13,8 @@ while its transaction is ending is held for up to HOLD_MS.
 from collections.abc import Callable
 
 import pytest
+from tinykraft.clock import simulated
+from tinykraft.clock.grace_period import PAUSE_MS
 from tinykraft.transaction import records, shard
 from tinykraft.transaction.metadata import TWO_PHASE_TIMEOUT_MS, Producer, State, TransactionMetadata
 from tinykraft.transaction.shard import BYTES_PER_ID, COMPLETE_RETRY_MS, HOLD_MS
@@ -139,6 +141,15 @@ def test_idle_ids_expire_and_open_transactions_do_not(stage: Stage) -> None:
         stage.elect()
     assert max(map(len, stage.log.batches)) < 500, "tombstones are written in steps"
     assert stage.current.state is State.ONGOING
+
+
+def test_ids_do_not_expire_just_after_a_long_sleep(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
+    stage.init()
+    monkeypatch.setattr(simulated, "WALL_START_MS", simulated.WALL_START_MS + 30 * PAUSE_MS)
+    stage.run(HOUR_MS)
+    assert list(stage.shard.transactions) == [ID]
+    stage.run(HOUR_MS)
+    assert not stage.shard.transactions
 
 
 def test_a_closed_coordinator_leaves_no_timer(stage: Stage) -> None:

@@ -29,6 +29,7 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGrou
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from tinykraft_wire.record.records import Record
 
+from tinykraft.clock.grace_period import GracePeriod
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import FREED_PER_STEP, Slices, Steps, WorkPool, finish
@@ -174,6 +175,7 @@ class GroupManager:
         persister: "Callable[[], SharePersister] | None" = None,
     ) -> None:
         self._clock = clock
+        self._grace_period = GracePeriod(clock)
         self._slices = slices
         self._config = config
         cleanups = WorkPool(slices, CLEANUPS_MAX)
@@ -215,8 +217,9 @@ class GroupManager:
 
     def _expire(self) -> None:
         """Start the periodic removal of expired offsets and groups in every shard."""
-        for coordinator in self.runtime.machines.values():
-            coordinator.cleanup.expire(coordinator.offsets.expire_in_steps())
+        if not self._grace_period.applies(self._config.value("offsets.retention.check.interval.ms")):
+            for coordinator in self.runtime.machines.values():
+                coordinator.cleanup.expire(coordinator.offsets.expire_in_steps())
         self._schedule_expiry()
 
     def forget_topic(self, topic: str, *others: str) -> None:

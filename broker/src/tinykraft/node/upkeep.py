@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from tinykraft.clock.grace_period import GracePeriod
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.config import BrokerConfig
 from tinykraft.log.cleaner import LogCleaner
@@ -34,6 +35,7 @@ class Upkeep:
             (lambda config: PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(self._config.producer_id_expiration_ms)),
             (lambda config: max(config.log_cleaner_backoff_ms, 1), lambda: cleaner.clean(replicas.high_watermark_of)),
         ]
+        self._grace_periods = {number: GracePeriod(clock) for number in (2, 3)}  # Retention and producer expiry.
         if internal is not None:  # The coordinators' topics have their own compaction, and fsyncs of transaction markers.
             self._tasks += [
                 (lambda config: max(config.log_cleaner_backoff_ms, 1), internal.clean),
@@ -57,7 +59,9 @@ class Upkeep:
         self._timers[number] = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, lambda: self._run(number))
 
     def _run(self, number: int) -> None:
-        self._tasks[number][1]()
+        interval_ms, task = self._tasks[number]
+        if number not in self._grace_periods or not self._grace_periods[number].applies(interval_ms(self._config)):
+            task()
         self._schedule(number)
 
     def stop(self) -> None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
+from tinykraft.clock.grace_period import GracePeriod
 from tinykraft.clock.port import Timer
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
@@ -34,6 +35,7 @@ class TransactionCoordinator:
         self._slices = slices
         self._node = node
         self._timers: dict[Work, Timer] = {}
+        self._grace_period = GracePeriod(slices.clock)
         self._is_closed = False
         # Counts the metadata changes that started `_hurry_markers`, so that an older run stops when a newer one has begun.
         self._changes = 0
@@ -72,7 +74,8 @@ class TransactionCoordinator:
         return TransactionShard(self._node, journal)
 
     def _expire_idle(self, shard: "TransactionShard") -> Iterator[None]:
-        return shard.expire_idle(self._node.clock.wall_ms() - self._config.transactional_id_expiration_ms)
+        if not self._grace_period.applies(self._config.transaction_remove_expired_transaction_cleanup_interval_ms):
+            yield from shard.expire_idle(self._node.clock.wall_ms() - self._config.transactional_id_expiration_ms)
 
     def _hurry_markers(self, change: int) -> Iterator[None]:
         for _ in self._in_each_shard(lambda shard: shard.hurry_markers()):

@@ -15,6 +15,8 @@ the next write with that error.
 from typing import Any
 
 import pytest
+from tinykraft.clock import simulated
+from tinykraft.clock.grace_period import GRACE_MS, PAUSE_MS
 from tinykraft.group.consumer.heartbeat import check_heartbeat
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
@@ -157,3 +159,15 @@ def test_records_that_are_too_large_are_named_as_the_cause(refused: int, caplog:
     scene.log.append = refuse_one
     assert scene.join("a").error_message == "The records of the group exceed max.message.bytes of __consumer_offsets."
     assert ("assignment of group 'g' exceeds max.message.bytes" in caplog.text) == (refused == 3)
+
+
+def test_offsets_outlast_a_long_sleep_until_members_have_had_time_to_rejoin(monkeypatch: pytest.MonkeyPatch) -> None:
+    scene = Scene(offsets_retention_check_interval_ms="60000")
+    scene.manager.start()
+    assert scene.commit("a", scene.join("a").member_epoch, 0) == "NONE"
+    monkeypatch.setattr(simulated, "WALL_START_MS", simulated.WALL_START_MS + 30 * PAUSE_MS)
+    scene.wait(GRACE_MS)
+    assert not scene.group.members
+    assert scene.coordinator.shard.offsets["g"]
+    scene.wait(60_000)
+    assert scene.group is None
