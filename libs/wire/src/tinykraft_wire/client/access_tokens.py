@@ -64,6 +64,7 @@ class AccessTokens:
         self._scope = scope
         self._token: str | None = None
         self._due_at = self._expires_at = -math.inf
+        self._wall_offset_s = math.inf  # How far the wall clock was ahead of the monotonic one when the token was fetched.
 
     @classmethod
     def of(cls, sasl_settings: Mapping[str, str]) -> "AccessTokens":
@@ -79,11 +80,15 @@ class AccessTokens:
 
     def current(self) -> str | None:
         """Return the cached token, or None if there is none or it has expired."""
-        return self._token if time.monotonic() < self._expires_at else None
+        return self._token if self._now() < self._expires_at else None
 
     @property
     def is_due(self) -> bool:
-        return time.monotonic() >= self._due_at
+        return self._now() >= self._due_at
+
+    def _now(self) -> float:
+        """Return the monotonic time plus any time that the machine has slept since the last fetch, in which the token aged."""
+        return max(time.monotonic(), time.time() - self._wall_offset_s)
 
     def refresh(self) -> None:
         """Fetch a new token if one is due.
@@ -92,7 +97,7 @@ class AccessTokens:
         """
         if not self.is_due:
             return
-        started_at = time.monotonic()
+        started_at, started_wall_s = time.monotonic(), time.time()
         is_file = self._url.startswith("file:")
         try:
             token, lifetime_s = self._from_file() if is_file else self._from_endpoint()
@@ -100,13 +105,13 @@ class AccessTokens:
             text = f"cannot get an access token from {TOKEN_URL}: {error}"
             if isinstance(error, urllib.error.HTTPError) and error.code in (400, 401, 403):
                 raise LoginFailed(f"{text}; check the client id, the secret and the scope") from None
-            if is_file or started_at >= self._expires_at:
+            if is_file or self.current() is None:
                 raise ConnectionFailed(text) from None
-            self._due_at = (time.monotonic() + self._expires_at) / 2  # keep the valid token, and retry halfway to its expiry
+            self._due_at = (self._now() + self._expires_at) / 2  # keep the valid token, and retry halfway to its expiry
             return
         if not _TOKEN.fullmatch(token):
             raise LoginFailed(f"what {TOKEN_URL} gives is not an access token")
-        self._token, self._expires_at = token, started_at + lifetime_s
+        self._token, self._expires_at, self._wall_offset_s = token, started_at + lifetime_s, started_wall_s - started_at
         self._due_at = started_at + (FILE_READ_EVERY_S if is_file else lifetime_s * REFRESH_AT)
 
     def _from_file(self) -> tuple[str, float]:
