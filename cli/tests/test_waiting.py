@@ -3,8 +3,11 @@
 The arguments of `attempts`, and of `wait_until` after its condition, are the timeout and the pause between attempts, in seconds.
 """
 
+from collections.abc import Iterator
+
 import pytest
-from board_cli.waiting import Reminder, StallTimeout, attempts, wait_until
+from board_cli import waiting
+from board_cli.waiting import ATTEMPT_SECONDS_MAX, Reminder, StallTimeout, attempts, wait_until
 
 
 @pytest.fixture(autouse=True)
@@ -55,3 +58,19 @@ def test_endless_progress_is_bounded() -> None:
 def test_reminder_is_due_every_five_seconds() -> None:
     reminder = Reminder()
     assert [reminder.line("waiting") for _ in attempts(11, 1) if reminder.is_due()] == ["waiting (5 s)", "waiting (10 s)"]
+
+
+def test_freeze_during_an_attempt_counts_little_toward_a_timeout(pauses: list[float]) -> None:
+    def count(polling: Iterator[None]) -> int:
+        next(polling)
+        pauses.append(30 * 86_400)
+        return len(list(polling))
+
+    assert count(attempts(ATTEMPT_SECONDS_MAX + 5, 1)) == count(StallTimeout(ATTEMPT_SECONDS_MAX + 5).attempts(1)) == 6
+
+
+def test_freezes_between_attempts_count_little_but_the_wait_stays_bounded(
+    pauses: list[float], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(waiting.time, "sleep", lambda seconds: pauses.append(seconds + 86_400))
+    assert len(list(attempts(5, 1))) == len(list(StallTimeout(2 * ATTEMPT_SECONDS_MAX).attempts(1))) == 4
