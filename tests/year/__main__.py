@@ -10,7 +10,7 @@ from pathlib import Path
 # Run as a directory, `python tests/year`, it finds the shared helpers as pytest does.
 sys.path[:1] = [str(Path(__file__).parents[1]), str(Path(__file__).parents[1] / "support")]
 
-from year import clock, curves, growth, shifted, steady  # noqa: E402
+from year import clock, curves, growth, shifted, sleeping, steady  # noqa: E402
 
 
 def main() -> int:
@@ -23,7 +23,10 @@ def main() -> int:
     year.add_argument("--first-day", type=date.fromisoformat, default=shifted.FIRST_DAY)
     year.add_argument("--days", type=int, default=shifted.DAYS)
     year.add_argument("--backup-meetings", type=int, default=shifted.Stretch.backup_meetings, help="days between backups")
-    for mode in (real, year):
+    sleep = modes.add_parser("sleep", help="pause all processes while they are in use")
+    sleep.add_argument("subject", choices=sleeping.SUBJECTS)
+    sleep.add_argument("--pauses", nargs="+", choices=sleeping.PAUSES, default=list(sleeping.PAUSES))
+    for mode in (real, year, sleep):
         mode.add_argument("directory", type=Path, help="a new directory for the board and its backups")
     judging = modes.add_parser("judge", help="judge the curves of an earlier run")
     for mode in (real, year, judging):
@@ -34,13 +37,13 @@ def main() -> int:
     found: list[str] = []
     if options.mode == "steady":
         steady.run(options.directory.resolve(), options.csv, options.minutes, options.rate)
+    elif options.mode == "sleep":
+        directory = options.directory.resolve()
+        sleeping.SUBJECTS[options.subject](directory, _shifted_clock(directory), options.pauses)
+        return 0
     elif options.mode == "shifted":
         directory = options.directory.resolve()
-        if "BOARD_YEAR_CLOCK" not in os.environ:
-            # The driver needs the shifted clock too, for the board's certificates and the timestamps of its records.
-            directory.mkdir(parents=True)
-            os.execve(sys.executable, sys.orig_argv, os.environ | clock.build(directory))
-        shifted_clock = clock.ShiftedClock(Path(os.environ["BOARD_YEAR_CLOCK"]))
+        shifted_clock = _shifted_clock(directory)
         stretch = shifted.Stretch(options.first_day, options.days, options.backup_meetings)
         found += shifted.run(directory, options.csv, shifted_clock, stretch)
     # A shorter stretch ends before everything that is kept for months has begun to expire.
@@ -49,6 +52,14 @@ def main() -> int:
     for line in found:
         print(line)
     return 1 if found else 0
+
+
+def _shifted_clock(directory: Path) -> clock.ShiftedClock:
+    if "BOARD_YEAR_CLOCK" not in os.environ:
+        # The driver needs the shifted clock too, for the board's certificates and the timestamps of its records.
+        directory.mkdir(parents=True)
+        os.execve(sys.executable, sys.orig_argv, os.environ | clock.build(directory))
+    return clock.ShiftedClock(Path(os.environ["BOARD_YEAR_CLOCK"]))
 
 
 sys.exit(main())

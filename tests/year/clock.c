@@ -1,4 +1,4 @@
-/* A library for LD_PRELOAD that shifts the wall clock of a process. The monotonic clock stays as it is.
+/* A library for LD_PRELOAD that shifts the wall clock of a process, and separately its monotonic clock.
  *
  * All processes map the file CLOCK_FILE, which clock.py writes. It lists every jump, so that a file's modification time can be
  * given as the shifted clock showed it when the file was written.
@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -23,7 +24,7 @@
 #define NEXT(name) static __typeof__(name) *next; if (!next) next = dlsym(RTLD_NEXT, #name)
 
 static const volatile struct {
-    int64_t skipped_ms, count;
+    int64_t skipped_ms, monotonic_ns, count;
     struct { int64_t real_ns, offset_ns; } jumps[];
 } *shared;
 
@@ -50,12 +51,15 @@ static int64_t offset_at(int64_t real_ns) {
     return 0;
 }
 
-static int64_t offset_now(void) { return offset_at(INT64_MAX); }
+static int64_t offset_of(clockid_t clock) {
+    if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) return offset_at(INT64_MAX);
+    return shared && (clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE) ? shared->monotonic_ns : 0;
+}
 
 int clock_gettime(clockid_t clock, struct timespec *result) {
     NEXT(clock_gettime);
     int status = next(clock, result);
-    if (status == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) *result = plus(*result, offset_now());
+    if (status == 0) *result = plus(*result, offset_of(clock));
     return status;
 }
 
@@ -73,10 +77,16 @@ int gettimeofday(struct timeval *result, void *zone) {
 
 time_t time(time_t *result) { return result ? (*result = now().tv_sec) : now().tv_sec; }
 
+/* A deadline as the kernel's clock has it. One from before a jump may lie before that clock's start, which the kernel refuses. */
+static struct timespec unshifted(clockid_t clock, struct timespec deadline) {
+    return nanoseconds(deadline) < offset_of(clock) ? (struct timespec){0} : plus(deadline, -offset_of(clock));
+}
+#define REAL(clock, deadline) (struct timespec[]){unshifted(clock, *deadline)}
+
 /* librdkafka waits until a time of the wall clock. As in the kernel, the wait gets longer when that clock is set back. */
 #define WAIT_UNTIL(deadline, timed_out) \
     for (;;) { \
-        struct timespec real = plus(*deadline, -offset_now()); \
+        struct timespec real = plus(*deadline, -offset_of(CLOCK_REALTIME)); \
         int status = next(condition, mutex, &real); \
         if (status != timed_out || nanoseconds(now()) >= nanoseconds(*deadline)) return status; \
     }
@@ -89,8 +99,19 @@ int cnd_timedwait(cnd_t *condition, mtx_t *mutex, const struct timespec *deadlin
 int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex, const struct timespec *deadline) {
     NEXT(pthread_cond_timedwait);
     /* No call tells a condition's clock, but the monotonic one has not run for thirty years. */
-    if (deadline->tv_sec < 1000000000) return next(condition, mutex, deadline);
+    if (deadline->tv_sec < 1000000000) return next(condition, mutex, REAL(CLOCK_MONOTONIC, deadline));
     WAIT_UNTIL(deadline, ETIMEDOUT)
+}
+
+/* Python's locks and `time.sleep` wait until a time of the monotonic clock. */
+int sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *deadline) {
+    NEXT(sem_clockwait);
+    return next(semaphore, clock, REAL(clock, deadline));
+}
+
+int clock_nanosleep(clockid_t clock, int flags, const struct timespec *until, struct timespec *left) {
+    NEXT(clock_nanosleep);
+    return next(clock, flags, flags & TIMER_ABSTIME ? REAL(clock, until) : until, left);
 }
 
 static int shift_modified(int status, struct stat64 *result) {

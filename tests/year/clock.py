@@ -1,4 +1,4 @@
-"""A simulated wall clock that a board and its test driver share. The driver sets it, and the preloaded `clock.c` reads it."""
+"""A simulated clock that a board and its test driver share. The driver sets it, and the preloaded `clock.c` reads it."""
 
 import mmap
 import subprocess
@@ -8,8 +8,8 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 JUMPS_MAX = 10_000
-# The file is an array of 64-bit integers: these two, and then the real time and the new offset of each jump.
-SKIPPED_MS, COUNT, FIRST_JUMP = 0, 1, 2
+# The file is an array of 64-bit integers: these three, and then the real time and the new offset of each jump.
+SKIPPED_MS, MONOTONIC_NS, COUNT, FIRST_JUMP = 0, 1, 2, 3
 
 
 def build(directory: Path) -> dict[str, str]:
@@ -31,14 +31,22 @@ class ShiftedClock:
 
     def set(self, moment: datetime) -> None:
         """Jump to this time, from which the clock goes on at its usual speed. Housekeeping that was due meanwhile runs."""
-        now_ns, place = time.time_ns(), FIRST_JUMP + 2 * self._shared[COUNT]
-        jump_ns = int(moment.timestamp() * 1e9) - now_ns
-        self._shared[place], self._shared[place + 1] = now_ns - self._offset_ns, self._offset_ns + jump_ns
-        self._offset_ns += jump_ns
-        self._shared[COUNT] += 1
+        jump_ns = int(moment.timestamp() * 1e9) - time.time_ns()
+        self._jump(jump_ns)
         assert abs(time.time() - moment.timestamp()) < 60, "this process does not run on the shifted clock"
         self.hurry(max(0, jump_ns / 1e9))
 
     def hurry(self, seconds: float) -> None:
         """Take this much off the pauses of housekeeping (`startup/sitecustomize.py`), and leave the time as it is."""
         self._shared[SKIPPED_MS] += int(seconds * 1000)
+
+    def advance_both(self, seconds: float) -> None:
+        """Move the wall clock and the monotonic clock, as a freeze of this length does."""
+        self._jump(int(seconds * 1e9))
+        self._shared[MONOTONIC_NS] += int(seconds * 1e9)
+
+    def _jump(self, jump_ns: int) -> None:
+        place = FIRST_JUMP + 2 * self._shared[COUNT]
+        self._shared[place], self._shared[place + 1] = time.time_ns() - self._offset_ns, self._offset_ns + jump_ns
+        self._offset_ns += jump_ns
+        self._shared[COUNT] += 1

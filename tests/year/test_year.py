@@ -12,15 +12,16 @@ from pathlib import Path
 
 import pytest
 from year.shifted import CLOCK_CHANGES
+from year.sleeping import SUBJECTS
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or shutil.which("cc") is None, reason="the shifted clock needs Linux and the C compiler cc"
 )
 
 
-def deviations(directory: Path, *options: str, **environment: str) -> list[str]:
+def deviations(*arguments: str | Path, **environment: str) -> list[str]:
     """Run the driver and return its deviations. Its progress goes to standard error, which pytest shows after a failure."""
-    command = [sys.executable, Path(__file__).parent, "shifted", *options, directory / "board", directory / "curves.csv"]
+    command = [sys.executable, Path(__file__).parent, *arguments]
     with subprocess.Popen(command, env=os.environ | environment, stdout=subprocess.PIPE, text=True) as driver:
         try:
             output = driver.communicate()[0]
@@ -33,12 +34,19 @@ def deviations(directory: Path, *options: str, **environment: str) -> list[str]:
 
 @pytest.mark.timeout(3600)
 def test_board_behaves_as_documented_for_400_simulated_days(tmp_path: Path) -> None:
-    assert deviations(tmp_path) == []
+    assert deviations("shifted", tmp_path / "board", tmp_path / "curves.csv") == []
 
 
 @pytest.mark.timeout(600)
 def test_a_digest_that_ignores_the_change_of_the_clocks_is_noticed(tmp_path: Path) -> None:
     """Shows that the driver can fail: a planted bug makes the daily digest mail ignore the end of daylight saving time."""
     eve = CLOCK_CHANGES[1].replace(day=CLOCK_CHANGES[1].day - 1)
-    found = deviations(tmp_path, "--first-day", str(eve), "--days", "1", BOARD_YEAR_PLANTED_BUG="1")
+    places = tmp_path / "board", tmp_path / "curves.csv"
+    found = deviations("shifted", "--first-day", str(eve), "--days", "1", *places, BOARD_YEAR_PLANTED_BUG="1")
     assert found and all("too early: the digest" in line for line in found), found
+
+
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize("subject", SUBJECTS)
+def test_work_goes_on_after_each_kind_of_sleep(tmp_path: Path, subject: str) -> None:
+    assert deviations("sleep", subject, tmp_path / "run") == []

@@ -143,6 +143,15 @@ def shrink_time_caches(module):
         setattr(module, name, lru_cache(CACHE_ENTRIES)(getattr(module, name).__wrapped__))
 
 
+def slow_down_fsyncs(seconds):
+    """Make it likely that a freeze finds an fsync in flight."""
+
+    def slow(sync):
+        return lambda file: time.sleep(seconds) or sync(file)
+
+    os.fsync, os.fdatasync = slow(os.fsync), slow(os.fdatasync)
+
+
 def plant_digests_in_standard_time(module):
     """A digest is due 24 hours after the last one, also when the night has 23 or 25."""
     from datetime import timezone
@@ -164,6 +173,8 @@ PATCHES = {
     "board_web.clients.comment_cache": shrink_comment_cache,
     "board_web.pages.templatetags.board": shrink_time_caches,
 }
+if os.environ.get("BOARD_YEAR_FSYNC_SECONDS"):
+    slow_down_fsyncs(float(os.environ["BOARD_YEAR_FSYNC_SECONDS"]))
 if os.environ.get("BOARD_YEAR_PLANTED_BUG"):
     PATCHES["board_web.personal.subscriptions"] = plant_digests_in_standard_time
 

@@ -8,6 +8,7 @@ partition index, and `run.partition` is the first partition of the test topic. `
 
 from tinykraft.metadata.records import decode_record
 from tinykraft.network.simulated import SimulatedNetwork
+from tinykraft.node.disk_watch import HANGS_MS
 from tinykraft.node.failure_detector import UNREACHABLE_AFTER_MS
 from tinykraft.storage.simulated import LONG_QUEUE_MS
 from tinykraft.storage.simulated_nodes import Directory
@@ -25,6 +26,7 @@ from simulation.world import DATA, PORT, Host
 ROUND_MS = 900
 GROUP = "mail"  # one of the run's two consumer groups
 CHANGES_MAX = 300  # enough for several snapshots of the metadata
+NIGHT_MS = 10 * 3600_000
 ATTEMPTS_MAX = 20  # how often a script retries a race whose outcome it cannot control
 
 # Leaders and followers.
@@ -320,6 +322,19 @@ def all_lose_power_while_they_flush(run: ScriptedCluster) -> None:
     all_lose_power(run)
 
 
+def all_sleep(run: ScriptedCluster) -> None:
+    """Freeze all nodes for longer than any of their timeouts, and later move only their wall clocks, by a night."""
+    for host in run.hosts:
+        host.pause()
+    run.let_pass(HANGS_MS + ROUND_MS)
+    for host in run.hosts:
+        host.resume()
+    run.wait_for_more("records after the freeze", lambda: run.committed_end(run.partition), 10)
+    for host in run.hosts:
+        host.clock.wall_offset_ms += NIGHT_MS
+    run.wait_for_more("records after the night", lambda: run.committed_end(run.partition), 10)
+
+
 SCRIPTS = (
     leader_is_cut_off,
     leader_dies_before_answering,
@@ -335,6 +350,7 @@ SCRIPTS = (
     names_fail,
     clients_crowd_a_broker,
     all_are_cut_off,
+    all_sleep,
     disk_of_a_leader_fails,
     two_lose_power_and_the_third_stops,
     leader_loses_power_and_is_back_at_once,
