@@ -27,6 +27,11 @@ def test_a_quantile_is_at_most_an_eighth_too_large(value: int) -> None:
     assert {value <= estimate <= value * 9 / 8 for estimate in found.values()} == {True}
 
 
+def test_value_beyond_the_buckets_counts_in_the_last() -> None:
+    made = summary(2**34, 2**60)
+    assert (made.count, made.sum, made.quantiles()["0.50"]) == (2, 2**34 + 2**60, 2**34 - 1)
+
+
 def test_quantiles_of_many_values_are_close_to_the_exact_ones() -> None:
     chance = random.Random(1)
     values = [int(chance.lognormvariate(4, 2)) for _ in range(5000)]

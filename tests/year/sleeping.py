@@ -22,7 +22,8 @@ from year.club import Club
 from year.operating import operated_board
 from year.shifted import PURGE_TIMEOUT_SECONDS
 
-NIGHT, MONTH = timedelta(hours=10), timedelta(days=35)
+# The year outlasts the brokers' certificates.
+NIGHT, MONTH, YEAR = timedelta(hours=10), timedelta(days=35), timedelta(days=400)
 # What happens while the processes are stopped. The first pause is real, and longer than a broker waits for its disk.
 PAUSES: dict[str, Callable[[ShiftedClock], None]] = {
     "freeze": lambda clock: time.sleep(135),
@@ -30,6 +31,7 @@ PAUSES: dict[str, Callable[[ShiftedClock], None]] = {
     "night": lambda clock: clock.set(datetime.now(UTC) + NIGHT),
     "frozen-month": lambda clock: clock.advance_both(MONTH.total_seconds()),
     "month": lambda clock: clock.set(datetime.now(UTC) + MONTH),
+    "frozen-year": lambda clock: clock.advance_both(YEAR.total_seconds()),
 }
 SLOW_DISK = {"BOARD_YEAR_FSYNC_SECONDS": "0.05"}
 PROGRAM, TOPIC = Path(sys.executable).with_name("tinykraft"), "orders"

@@ -13,7 +13,7 @@ from operator import add
 # These are the quantiles of Kafka's histograms.
 QUANTILES = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
 # The histogram is log-linear: values below 16 have a bucket each, and each further power of two has 8, so a quantile is at most
-# an eighth too large. The buckets cover values up to 2^34: half a year in milliseconds, or 16 GiB in bytes.
+# an eighth too large. The last bucket also takes all values from 2^34 on, such as a freeze of half a year in milliseconds.
 BUCKETS = 256
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -32,7 +32,7 @@ class Summary:
     def observe(self, value: int) -> None:
         self.sum += value
         shift = value.bit_length() - 4  # The top four bits (8 to 15) select one of the 8 buckets of the value's power of two.
-        self.buckets[value if shift <= 0 else shift * 8 + (value >> shift)] += 1
+        self.buckets[value if shift <= 0 else min(shift * 8 + (value >> shift), BUCKETS - 1)] += 1
 
     def rotate(self) -> None:
         """Start a new period, and drop the one before the previous."""
