@@ -37,6 +37,7 @@ RELEASES = (
     "c7c52665",
     "7f84d1ba",
     "6741810c",
+    "07838f83",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
