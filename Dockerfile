@@ -12,22 +12,21 @@ RUN useradd --uid 1000 --no-create-home board
 
 FROM runtime AS base
 COPY LICENSE constraints.txt ./
-# setuptools builds the members; pinned as all else.
-RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt setuptools
+# pdm-backend builds the members; pinned as all else.
+RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt pdm-backend
 
 FROM base AS broker-build
-COPY setup.py ./
+COPY pdm_build.py ./
 COPY libs/wire libs/wire
 COPY broker broker
-# Its setup.py is a link, which a checkout on Windows has as a file with the link's text.
-RUN ln -sf ../setup.py broker/setup.py && pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
-    pip uninstall --quiet --yes setuptools pip
+RUN pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
+    pip uninstall --quiet --yes pdm-backend pip
 
 # It has the scripts of apache/kafka and confluentinc/cp-kafka that Testcontainers calls and edits (ADR 0105).
 FROM runtime AS broker
 COPY broker/docker /etc/kafka/docker
-# A checkout on Windows has other line ends and modes. Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
-RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bash /bin/sh && \
+# A checkout on Windows has other file modes. Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
+RUN cd /etc/kafka/docker && chmod 755 .. . * && ln -sf bash /bin/sh && \
     install -d -o board /app /drill-key /var/lib/kafka/data /etc/kafka/secrets /etc/confluent/docker && mkdir -p /opt/kafka/bin && \
     chown board configure && mv configure /etc/confluent/docker && ln -s "$PWD/run" "$PWD/launch" /etc/confluent/docker && \
     touch /etc/confluent/docker/bash-config /etc/kafka/kafka.properties && \
@@ -48,7 +47,7 @@ CMD ["/etc/kafka/docker/run"]
 
 # The whole board as one wheel, and the list of what it needs from others, with all extras.
 FROM base AS wheel
-COPY README.md pyproject.toml setup.py ./
+COPY README.md pdm_build.py pyproject.toml ./
 COPY libs libs
 COPY broker broker
 COPY cli cli

@@ -1,23 +1,30 @@
 """Builds the editable wheels (PEP 660) of the members for `./board`: editable_wheels.py DIRECTORY MEMBER...
 
-`pip install -e` builds the same wheels, but one after the other, and starts Python and imports setuptools three times for each.
-That takes about half of the first `./board up`. Here setuptools is imported once, and the builds run on all cores.
+`pip install -e` builds the same wheels, but one after the other, and starts Python and imports the back end three times for each.
+Here pdm-backend is imported once, and the builds run on all cores. A user's service may use setuptools instead.
 """
 
+import importlib
 import multiprocessing
 import os
 import sys
+import tomllib
 from functools import partial
+from pathlib import Path
 
-from setuptools import build_meta
+import pdm.backend.editable
 
 
 def build(directory: str, member: str) -> None:
     os.chdir(member)
     try:
-        build_meta.build_editable(directory)
+        if tomllib.loads(Path("pyproject.toml").read_text("utf-8")).get("build-system", {}).get("build-backend") == "pdm.backend":
+            # The launcher recognises the wheels that it has installed by this tag, which setuptools gives them too.
+            pdm.backend.build_editable(directory, {"--build-number": "0.editable"})
+        else:
+            importlib.import_module("setuptools.build_meta").build_editable(directory)
     except (Exception, SystemExit) as error:
-        # setuptools reports most errors by SystemExit, after which a pool would wait for its worker for ever.
+        # Most errors of a build are a SystemExit, after which a pool would wait for its worker for ever.
         raise RuntimeError(f"{member} cannot be built: {error}") from error
 
 

@@ -1,7 +1,7 @@
 """Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing.
 
 The launcher creates a virtual environment, installs the checkout's packages (MEMBERS) when their requirements have changed, and
-then runs `python -m board_cli`. One installation calls pip twice: for setuptools, and for the packages. The file
+then runs `python -m board_cli`. One installation calls pip twice: for the build back ends, and for the packages. The file
 `.board-installing` exists meanwhile.
 
 Variables steer the fake Python: PIP_FAILS makes pip fail, PIP_WAITS makes it wait until that file exists, LOCKS is code to run
@@ -225,7 +225,7 @@ def test_installation_uses_the_constraints_and_no_build_isolation(checkout: Chec
     checkout.run("status")
     first, second = [line for line in checkout.calls_path.read_text().splitlines() if line.startswith("pip ")]
     constraint = f"-c {checkout.root}/constraints.txt"
-    assert first.endswith(f"{constraint} setuptools")
+    assert first.endswith(f"{constraint} pdm-backend setuptools")
     assert "--no-build-isolation" in second
     assert constraint in second
     assert all(f"{checkout.venv}/wheels/{Path(member).name}.whl" in second for member in MEMBERS)

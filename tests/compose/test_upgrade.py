@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from board_cli.services import ROOT
 from waiting import wait_until
+from wheels import clone_as_on_windows
 
 from .conftest import Project
 
@@ -27,7 +28,8 @@ def test_post_written_by_an_earlier_version_survives_the_upgrade(
 ) -> None:
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
-    today = Project()
+    (tmp_path / "today").mkdir()
+    today = Project(root=clone_as_on_windows(tmp_path / "today", mode=0o644))
     # The same project name, ports and volumes, with the old checkout's file.
     earlier, board = replace(today, root=tmp_path), today.addresses()
     try:

@@ -1,15 +1,15 @@
 """Runs `./board`, the application's launcher, in a shell with unrelated settings, a proxy, clashing packages, odd paths and tight
 limits.
 
-All of these apply at once, to a copy of this checkout into whose virtual environment `./board` installs the project. The copy
-borrows the libraries of the environment that runs the tests, so that only our own packages are built.
+All of these apply at once, to a copy of this checkout into whose virtual environment `./board` installs the project. The copy is
+cloned as on Windows, and has no executable file. It borrows the libraries of the environment that runs the tests, so that
+only our own packages are built.
 
 `EmbeddedBoard` starts and stops the application. `must` runs a `./board` command that has to succeed, and returns its output. The
 tests are skipped if the environment names an external board (`given_board`), which they could not control.
 """
 
 import os
-import shutil
 import subprocess
 import sys
 import sysconfig
@@ -17,7 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from running_board import ROOT, EmbeddedBoard, given_board
+from running_board import EmbeddedBoard, given_board
+from wheels import clone_as_on_windows
 
 TIMEOUT_S = 900  # installs first
 pytestmark = [
@@ -26,7 +27,6 @@ pytestmark = [
     pytest.mark.timeout(TIMEOUT_S),
 ]
 
-NOT_COPIED = shutil.ignore_patterns(".*", "data", "build", "*.egg-info", "__pycache__")
 PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "broker", "demo", "events", "servicekit", "tinykraft", "tinykraft_wire")
 # Nothing listens on this port, so any request that uses the proxy fails.
 PROXY = "http://127.0.0.1:1"
@@ -37,7 +37,7 @@ class BoardInForeignShell(EmbeddedBoard):
     """A board of another checkout, in a shell that was set up for something else."""
 
     def __init__(self, directory: Path) -> None:
-        self.root = directory / "내 프로젝트 (복사본)" / "board"  # "My project (copy)"
+        self.root = directory / "내 프로젝트 (복사본)" / "checkout"  # "My project (copy)"
         self.project = directory / "another project"
         foreign = {
             "BOARD_VENV": str(self.root / ".venv"),  # the default, which EmbeddedBoard would override
@@ -57,11 +57,12 @@ class BoardInForeignShell(EmbeddedBoard):
         super().__init__(directory / "내 자료, 100% #1" / "data", environment=foreign)  # "My data"
 
     def command(self, command: str, *arguments: str) -> list[str]:
-        return [*LIMITS, str(self.root / "board"), *super().command(command, *arguments)[1:]]
+        return [*LIMITS, "sh", str(self.root / "board"), *super().command(command, *arguments)[1:]]
 
     def make(self) -> None:
         """Create the checkout, a virtual environment without our packages, and the unrelated project."""
-        shutil.copytree(ROOT, self.root, ignore=NOT_COPIED)
+        self.root.parent.mkdir()
+        clone_as_on_windows(self.root.parent, mode=0o644)
         subprocess.run([sys.executable, "-m", "venv", "--without-pip", self.root / ".venv"], check=True)
         packages = sysconfig.get_path("purelib", vars={"base": str(self.root / ".venv")})
         Path(packages, "borrowed.pth").write_text(f"{borrow_libraries(self.project.parent / 'libraries')}\n")

@@ -49,9 +49,9 @@ class InstalledBoard(EmbeddedBoard):
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The interpreter of an environment with the root's wheel, and setuptools to build members."""
+    """The interpreter of an environment with the root's wheel, and pdm-backend to build members."""
     directory = tmp_path_factory.mktemp("installed")
-    return install(directory, *build(directory, "."), "setuptools")
+    return install(directory, *build(directory, "."), "pdm-backend")
 
 
 def use(board: InstalledBoard) -> None:
@@ -128,11 +128,7 @@ def test_wheels_of_all_members_run_a_complete_board(tmp_path: Path) -> None:
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> str:
     """A git URL of the files as they are, committed or not."""
-    checkout = copy_sources(tmp_path_factory.mktemp("repository"))
-    must(checkout, "git", "init", "-q")
-    must(checkout, "git", "add", ".")
-    must(checkout, "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "All.")
-    return f"git+{checkout.as_uri()}"
+    return f"git+{copy_sources(tmp_path_factory.mktemp('repository')).as_uri()}"
 
 
 def test_installing_from_a_git_url_provides_the_board_command(url: str, tmp_path: Path) -> None:

@@ -6,11 +6,13 @@ makes wheels, and `install` returns the Python of a new virtual environment with
 runs a command that has to succeed and returns its output; `run` allows a failure.
 """
 
+import sys
 from pathlib import Path
+from zipfile import ZipFile
 
 import pytest
 from tinykraft import __version__
-from wheels import TIMEOUT_S, build, install, must, pip, run
+from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run
 
 # A user's project. Our broker's source directory is also called `broker`, and that name must not clash.
 PROJECT = {
@@ -28,6 +30,18 @@ def test_a_cluster_beside_a_broker_of_ones_own(kafka_cluster, kafka_topic):
     assert producer.flush(60) == 0
 """,
     "tests/test_sums.py": "def test_sums():\n    assert 1 + 1 == 2\n",
+}
+# A user's own service, made as the manual of 0.16 said.
+SERVICE = {
+    "manage.py": "",
+    "src/mine/__init__.py": "",
+    "src/mine/settings.py": "",
+    "pyproject.toml": """
+build-system = { requires = ["setuptools>=77"], build-backend = "setuptools.build_meta" }
+project = { name = "mine", version = "1", dynamic = ["dependencies"] }
+tool.bundle.dependencies = ["../../libs/wire"]
+tool.board.port = 8
+""",
 }
 
 pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
@@ -57,6 +71,12 @@ def test_project_with_its_own_broker_package_can_run_a_cluster(python: Path, pro
     assert must(project, python.with_name("tinykraft"), "--version").strip() == __version__
 
 
+def test_wheels_have_the_licence(wheels: dict[str, Path]) -> None:
+    for name, path in wheels.items():
+        with ZipFile(path) as wheel:
+            assert wheel.read(f"{name}-{__version__}.dist-info/licenses/LICENSE") == (ROOT / "LICENSE").read_bytes()
+
+
 def test_broken_installation_fails_only_the_tests_that_use_it(python: Path, project: Path) -> None:
     """The pytest plugin is loaded in every session, so loading it must not import the broker."""
     (project / "tinykraft.py").write_text("raise ImportError('broken on purpose')")
@@ -75,3 +95,22 @@ def test_installed_member_takes_precedence_over_its_bundled_copy_and_uninstalls_
     assert must(tmp_path, *where) == "site-packages\n"
     must(tmp_path, *pip(python), "uninstall", "--yes", "tinykraft-wire")
     assert must(tmp_path, *where) == "tinykraft_bundle\n"
+
+
+def test_users_service_with_a_link_to_the_roots_setup_py_still_builds(tmp_path: Path) -> None:
+    """Such a service uses setuptools. `build` makes its wheel from a source distribution, and `./board` an editable one."""
+    checkout = copy_sources(tmp_path)
+    service = checkout / "services/mine"
+    (service / "src/mine").mkdir(parents=True)
+    for name, text in SERVICE.items():
+        (service / name).write_text(text)
+    (service / "setup.py").symlink_to("../../setup.py")
+    must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", tmp_path, service)
+    must(checkout, sys.executable, ROOT / "tools/editable_wheels.py", tmp_path, service)
+    with ZipFile(tmp_path / "mine-1-py3-none-any.whl") as wheel:
+        bundled = {"mine_bundle/tinykraft_wire/__init__.py", "mine_bundle/board_services/mine/service.toml"}
+        assert {"mine/settings.py", *bundled} <= set(wheel.namelist())
+        assert wheel.read("mine_bundle.pth") == b"mine_bundle\n"
+        assert b"Requires-Dist: crc32c" in wheel.read("mine-1.dist-info/METADATA")
+    with ZipFile(tmp_path / "mine-1-0.editable-py3-none-any.whl") as wheel:
+        assert wheel.read("mine_bundle.pth").decode() == f"{checkout.resolve()}/libs/wire/src\n"

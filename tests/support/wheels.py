@@ -8,7 +8,11 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
-NOT_SOURCES = shutil.ignore_patterns("*.egg-info", "build", "__pycache__", ".*_cache", "tests")
+AS_ON_WINDOWS = ("-c", "core.symlinks=false", "-c", "core.autocrlf=true")
+SOURCES = (
+    *("broker", "cli", "libs", "playground", "services", "simulation"),
+    *(".gitattributes", "LICENSE", "README.md", "pdm_build.py", "pyproject.toml", "setup.py"),
+)
 
 
 def run(directory: Path, *command: str | Path, **more: str) -> subprocess.CompletedProcess[str]:
@@ -30,14 +34,25 @@ def must(directory: Path, *command: str | Path) -> str:
     return done.stdout + done.stderr
 
 
+def clone_as_on_windows(directory: Path, *paths: str, mode: int = 0o777) -> Path:
+    """Clone these paths of the checkout (all by default), committed or not, with the settings of Git for Windows.
+
+    Every file gets `mode`, because a Windows drive shows all files as executable, or none.
+    """
+    repository, checkout = directory / "repository.git", directory / "checkout"
+    git = ("git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "core.compression=0", "-c", "gc.auto=0")
+    must(directory, "git", "init", "-q", "--bare", repository)
+    must(ROOT, *git, "--git-dir", repository, "--work-tree", ROOT, "add", "--", *paths or ["."])
+    must(ROOT, *git, "--git-dir", repository, "--work-tree", ROOT, "commit", "-q", "--no-gpg-sign", "--no-verify", "-m", "All.")
+    must(directory, *git, "clone", "-q", "--shared", *AS_ON_WINDOWS, repository, checkout)
+    for name in must(checkout, "git", "ls-files", "-z").split("\0")[:-1]:
+        (checkout / name).chmod(mode)
+    return checkout
+
+
 def copy_sources(directory: Path) -> Path:
     """A checkout with what builds read, so that none writes into the real one."""
-    checkout = directory / "checkout"
-    for name in ("broker", "cli", "libs", "playground", "services", "simulation"):
-        shutil.copytree(ROOT / name, checkout / name, symlinks=True, ignore=NOT_SOURCES)
-    for name in ("LICENSE", "README.md", "pyproject.toml", "setup.py"):
-        shutil.copy(ROOT / name, checkout)
-    return checkout
+    return clone_as_on_windows(directory, *SOURCES, ":(exclude,glob)**/tests/**")
 
 
 def build(directory: Path, *members: str) -> list[Path]:

@@ -1,4 +1,4 @@
-"""Checks the packaging metadata that setup.py collects: the root agrees with its members, and none requires another by name.
+"""Checks the packaging metadata that pdm_build.py collects: the root agrees with its members, and none requires another by name.
 
 A "member" is one of the Python projects in this repository. The root is the top-level distribution, which contains nearly all of
 them. A project bundles copies of the members that it needs, because a requirement by name would let a stranger's package of that
@@ -19,7 +19,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from wheels import copy_sources
 
-collect = runpy.run_path(str(ROOT / "setup.py"))["collect"]
+collect = runpy.run_path(str(ROOT / "pdm_build.py"))["collect"]
 MEMBERS = sorted(path.parent for pattern in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{pattern}/pyproject.toml"))
 # These members are left out of the root distribution, because their commands need a checkout.
 NOT_IN_THE_ROOT = {ROOT / "simulation", ROOT / "playground"}
@@ -44,19 +44,30 @@ def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Pat
     ours = {canonicalize_name(manifest(distribution)["project"]["name"]) for distribution in (ROOT, *MEMBERS)}
     lines = [line.partition("==") for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()]
     pins = {canonicalize_name(name): version for name, _, version in lines}
-    for requirement in map(Requirement, declared(project)):
+    to_build = [] if project in OF_USERS else manifest(project)["build-system"]["requires"]
+    for requirement in map(Requirement, declared(project) + to_build):
         name = canonicalize_name(requirement.name)
         assert name not in ours, f"pip would ask an index for {name}; name its path in [tool.bundle]"
         assert {specifier.operator for specifier in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
         assert pins[name] in requirement.specifier
 
 
-@pytest.mark.parametrize("member", MEMBERS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_member_that_bundles_others_uses_the_roots_setup_py(member: Path) -> None:
-    tables = {"bundle"} if member in OF_USERS else {"bundle", "board"}
-    needs_it = bool(tables & manifest(member)["tool"].keys())
-    assert (member / "setup.py").exists() == needs_it
-    assert not needs_it or (member / "setup.py").read_bytes() == (ROOT / "setup.py").read_bytes(), "make it a link to the root's"
+@pytest.mark.parametrize("member", sorted(set(MEMBERS) - OF_USERS), ids=lambda path: str(path.relative_to(ROOT)))
+def test_member_is_built_as_the_root_is(member: Path) -> None:
+    tables = manifest(member)
+    assert tables["build-system"] == manifest(ROOT)["build-system"]
+    # The back end ignores a hook that does not exist, and would build a wheel without requirements.
+    assert (member / tables["tool"]["pdm"]["build"]["custom-hook"]).resolve() == ROOT / "pdm_build.py"
+    for name in tables["project"].get("license-files", []):
+        assert (member / name).read_bytes() == (ROOT / name).read_bytes(), "copy the root's"
+
+
+@pytest.mark.parametrize("member", ["broker", "libs/servicekit"])
+def test_member_that_runs_on_windows_needs_no_uvloop_there(member: str) -> None:
+    windows = {"sys_platform": "win32"}
+    needed = map(Requirement, collect(ROOT / member).requirements)
+    assert "uvloop" not in {found.name for found in needed if found.marker is None or found.marker.evaluate(windows)}
+    assert "Operating System :: Microsoft :: Windows" in manifest(ROOT / member)["project"]["classifiers"]
 
 
 @pytest.mark.full
