@@ -25,8 +25,9 @@ RUN pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,
 # It has the scripts of apache/kafka and confluentinc/cp-kafka that Testcontainers calls and edits (ADR 0105).
 FROM runtime AS broker
 COPY broker/docker /etc/kafka/docker
-# A checkout on Windows has other file modes. Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
-RUN cd /etc/kafka/docker && chmod 755 .. . * && ln -sf bash /bin/sh && \
+# A checkout on Windows has other file modes, and keeps its CRLF if it is older than .gitattributes.
+# Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
+RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bash /bin/sh && \
     install -d -o board /app /drill-key /var/lib/kafka/data /etc/kafka/secrets /etc/confluent/docker && mkdir -p /opt/kafka/bin && \
     chown board configure && mv configure /etc/confluent/docker && ln -s "$PWD/run" "$PWD/launch" /etc/confluent/docker && \
     touch /etc/confluent/docker/bash-config /etc/kafka/kafka.properties && \

@@ -246,6 +246,7 @@ MESSAGES_AT_START = {
     "vote",
 }
 IO_MODULES_AT_START = {
+    "tinykraft.clock.grace_period",
     "tinykraft.clock.lazy_timer",
     "tinykraft.clock.port",
     "tinykraft.clock.randomness",
@@ -281,6 +282,7 @@ IO_MODULES_AT_START = {
     "tinykraft.storage.port",
     "tinykraft.storage.real",
     "tinykraft.storage.replacing",
+    "tinykraft.storage.system_calls",
     "tinykraft.storage.worker",
     "tinykraft.client",
     "tinykraft_wire.client.exchange",

@@ -19,7 +19,6 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import BrokerConfig
 from tinykraft.network.real import RealNetwork
-from tinykraft.network.windows_loop import WindowsLoop
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
 from tinykraft.node.garbage import OLDEST_THRESHOLD, Freezer, stored_blocks
@@ -137,7 +136,11 @@ def _report_threads_to(loop: asyncio.AbstractEventLoop) -> None:
 
 def new_loop() -> asyncio.AbstractEventLoop:
     """Return a uvloop or, if that is not installed, one of asyncio's own slower loops."""
-    return WindowsLoop() if sys.platform == "win32" else (uvloop or asyncio).new_event_loop()
+    if sys.platform == "win32":
+        from tinykraft.network.windows_loop import WindowsLoop  # noqa: PLC0415 - other systems start without it
+
+        return WindowsLoop()
+    return getattr(uvloop, "new_event_loop", asyncio.new_event_loop)()
 
 
 def run_loop(main: Coroutine[Any, Any, None]) -> None:
