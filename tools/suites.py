@@ -88,6 +88,7 @@ SUITES = (
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", FULL),
     Suite("conformance", "conformance", "tests/conformance", FULL),
+    Suite("differential", "conformance", "tests/differential", FULL),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("web.pages", "services", "services/web", only=WEB_PAGES),
     # The tests in `inside` are run by this suite's own tests, with Python for Windows.
