@@ -14,7 +14,8 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 # Fields that tell of one installation, its disk or its metadata log. The patterns match `Api path.of.field`.
 IGNORED = (
-    "*.port",
+    "*[ .]port",
+    "Metadata controller_id",  # Kafka names a random broker.
     "DescribeLogDirs *_bytes",
     "ApiVersions finalized_features_epoch",
     "AllocateProducerIds producer_id_start",

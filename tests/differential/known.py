@@ -101,6 +101,20 @@ KNOWN = (
         "Give such settings at start-up, and try your scripts on Kafka.",
     ),
     Known(
+        "A member that waits for partitions is told to ask again within 250 ms.",
+        "It gets the usual heartbeat interval.",
+        kinds=("*GroupHeartbeat heartbeat_interval_ms: differs",),
+        when=lambda difference: difference.ours == 250,
+        reason="Rebalances end sooner (ADR 0065). The row on groups that assign partitions sooner warns of it.",
+    ),
+    Known(
+        "A share partition's start offset is stored before the first delivery, and is current.",
+        "It is stored from the first acknowledgement on, one write behind.",
+        kinds=("DescribeShareGroupOffsets *.start_offset: differs", "DescribeShareGroupOffsets *.lag: differs"),
+        when=lambda difference: difference.kafka == -1 or (difference.ours > difference.kafka) == ("start" in difference.kind),
+        reason="See ADR 0066.",
+    ),
+    Known(
         "The feature `streams.version` is not supported.",
         "It is.",
         kinds=("ApiVersions supported_features: fewer here",),

@@ -19,6 +19,8 @@ from differential.target import Target
 
 TESTDATA = Path(__file__).with_name("testdata")
 SEQUENCES_MIN, SEQUENCES_MAX = 8, 40
+# Sequences on three brokers are slow, and have no version or field of their own.
+REPLICATED_SEQUENCES = 4
 # A sample is complete after this many sequences in a row without a new version or field.
 MISSES_MAX = 4
 
@@ -40,7 +42,7 @@ def path_of(family: str) -> Path:
 def sample(family: str, kafka: Target, seed: int) -> list[Trace]:
     """Play sequences that prefer the versions and fields which are not covered yet, until they find no more."""
     chosen, uncovered, misses = list[Trace](), declared(), 0
-    for seeds in islice(drawn(f"{family} {seed}"), SEQUENCES_MAX):
+    for seeds in islice(drawn(f"{family} {seed}"), SEQUENCES_MAX if FAMILIES[family].brokers == 1 else REPLICATED_SEQUENCES):
         with closing(Session(kafka)) as session:
             trace = FAMILIES[family](session, uncovered).play(seeds)
         new = uncovered.intersection(name for step, _ in trace for name in covered(step))

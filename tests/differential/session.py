@@ -14,8 +14,8 @@ from tinykraft_wire.protocol.errors import ErrorCode
 # slow machine can only make an answer look like a wait. That is why a difference counts only if it repeats with more patience.
 PATIENCE_SECONDS, MORE_PATIENCE_SECONDS = 0.03, 0.4
 LONG_WAIT_MS = 60_000
-# A request that has no reason to wait, or that Kafka answered, is given this many times as long.
-ANSWER_FACTOR = 50
+# A request that has no reason to wait, or that Kafka answered, is given this many rounds of four times that patience.
+DUE_ROUNDS = 8
 # Every client repeats a request after these.
 PASSING_ERRORS = {ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.CONCURRENT_TRANSACTIONS}
 
@@ -65,50 +65,49 @@ class Session:
 
     def run(self, step: Step, expected: Values | None = None) -> Values:
         """Return the answer, with symbols, once the brokers have settled. Raises Unbound if an earlier step is missing."""
-        is_wait_likely = step.may_wait if expected is None else expected == WAITS
-        seconds = self._patience_seconds * (1 if is_wait_likely else ANSWER_FACTOR)
+        is_due = not step.may_wait or expected not in (None, WAITS)
         request = self.symbols.resolved(step.values)
         self._used_apis.add(step.api)
         if step.resumes is None:
-            answer = self._ask(step, request, seconds)
+            answer = self._ask(step, request, is_due)
             if PASSING_ERRORS.intersection(errors(answer)):
-                answer = self._ask_again(step, request, seconds)
+                answer = self._ask_again(step, request, is_due)
         elif step.resumes not in self.waiting:
             raise Unbound(step.resumes)
-        elif (answer := self._receive(self.waiting[step.resumes], seconds)) != WAITS:
+        elif (answer := self._receive(self.waiting[step.resumes], is_due)) != WAITS:
             self.waiting.pop(step.resumes).close()
         settle(self.target, self.symbols, step.api, request, answer)
         return self.symbols.abstracted(answer, request, step.number)
 
-    def _ask(self, step: Step, request: Values, seconds: float) -> Values:
+    def _ask(self, step: Step, request: Values, is_due: bool) -> Values:
         key = step.via, step.node or self._coordinator(step.api, request)
         if key not in self._connections:
             self._connections[key] = self._connect(*key)
         self._connections[key].send(step.api, step.version, request)
-        answer = self._receive(self._connections[key], seconds)
+        answer = self._receive(self._connections[key], is_due)
         if answer == WAITS:
             self.waiting[step.number] = self._connections.pop(key)
         elif answer == CLOSES:
             self._connections.pop(key).close()
         return answer
 
-    def _ask_again(self, step: Step, request: Values, seconds: float) -> Values:
+    def _ask_again(self, step: Step, request: Values, is_due: bool) -> Values:
         answers = []
 
         def has_passed() -> bool:
-            answers.append(self._ask(step, request, seconds))
+            answers.append(self._ask(step, request, is_due))
             return PASSING_ERRORS.isdisjoint(errors(answers[-1]))
 
         poll(has_passed, 1)
         return answers[-1]
 
-    def _receive(self, connection: Connection, seconds: float) -> Values:
-        if (answer := connection.receive(seconds)) != WAITS:
-            return answer
-        # A broker that got no CPU so far has had some once it has answered a later request.
-        for node in self.target.nodes.values():
-            node.ask("ListGroups", states_filter=["Dead"])
-        return connection.receive(seconds / 10)
+    def _receive(self, connection: Connection, is_due: bool) -> Values:
+        """Between its waits, the brokers must finish other work, so that patience grows with the machine's load."""
+        for _ in range(DUE_ROUNDS if is_due else 1):
+            if (answer := connection.receive(self._patience_seconds * (4 if is_due else 1))) != WAITS:
+                return answer
+            self.target.await_metadata()
+        return connection.receive(0)
 
     def _coordinator(self, api: str, request: Values) -> int:
         if len(self.target.nodes) > 1:

@@ -8,10 +8,9 @@ import re
 import time
 from typing import Any
 
-from tinykraft_wire.protocol.types import ZERO_UUID
-
 from differential.messages import Values, leaves
 from differential.target import fresh_prefix
+from tinykraft_wire.protocol.types import ZERO_UUID
 
 # The fields at the top of a response that give out an id, with the values that are no id.
 GIVEN_OUT = {"producer_id": -1, "member_id": "", "session_id": 0, "broker_epoch": -1, "client_instance_id": str(ZERO_UUID)}

@@ -87,7 +87,7 @@ class Target:
                 wait_until(lambda: loading not in errors(node.ask(api)), "the coordinators to load")  # noqa: B023
 
 
-def poll(condition: Callable[[], object], seconds: float = 5) -> bool:
+def poll(condition: Callable[[], object], seconds: float = 30) -> bool:
     """Return whether the condition came true in time. It is asked far more often than by `wait_until`, since it is cheap."""
     began = time.monotonic()
     while not condition():

@@ -4,12 +4,19 @@ from collections.abc import Callable
 
 import pytest
 from differential import known, recordings
+from differential.brokers import WAITS
+from differential.comparison import Difference
 from differential.covering import covered, declared
 from differential.families import FAMILIES
 from differential.reports import reported
 from differential.sequences import replay
-from differential.session import MORE_PATIENCE_SECONDS
+from differential.session import MORE_PATIENCE_SECONDS, Trace
 from differential.target import Target
+
+
+def _may_be_slowness(difference: Difference, trace: Trace) -> bool:
+    """Whether a late answer, which was taken for a wait, can be the cause."""
+    return difference.kind.endswith("waits here") or any(answer == WAITS for _, answer in trace[: difference.step.number])
 
 
 @pytest.mark.parametrize("name", FAMILIES)
@@ -17,8 +24,8 @@ def test_our_broker_answers_as_kafka_did(name: str, ours: Callable[[int], Target
     target, unmended = ours(FAMILIES[name].brokers), known.unmended(name)
     for trace in recordings.read(recordings.path_of(name)):
         found, _ = replay(trace, target)
-        if any(difference.kind.endswith("waits here") and difference.kind not in unmended for difference in found):
-            found, _ = replay(trace, target, MORE_PATIENCE_SECONDS)  # The machine may only have been slow.
+        if any(difference.kind not in unmended and _may_be_slowness(difference, trace) for difference in found):
+            found, _ = replay(trace, target, MORE_PATIENCE_SECONDS)
         for difference in found:
             if difference.kind not in unmended:
                 steps = [step for step, _ in trace[: difference.step.number + 1]]

@@ -13,13 +13,15 @@ from differential.mutations import UNKNOWN_ID
 METADATA_TOPIC = "__cluster_metadata"
 CLUSTER = {"cluster_id": "<cluster_id>"}
 ENDPOINT = {"name": "CONTROLLER", "host": "127.0.0.1", "port": 1}
+SSL = 1
 DIRECTORY = "00000000-0000-0001-0000-000000000001"
 # Any epoch of a running quorum is later.
 OLD_EPOCHS = (0, -1)
 
 
 class Controller(Family):
-    keep = ("broker_id", "controller_id", "replica_epoch", "leader_epoch", "current_leader_epoch")
+    # Kafka's controller halts when a broker registers a listener without a name.
+    keep = ("listeners", "broker_id", "controller_id", "replica_epoch", "leader_epoch", "current_leader_epoch")
 
     def begin(self) -> None:
         self.via = "controller"
@@ -38,7 +40,11 @@ class Controller(Family):
 
     @action(2)
     def register_broker(self) -> None:
-        request = {"listeners": [ENDPOINT | {"name": "PLAINTEXT"}], "features": self.features, "log_dirs": [DIRECTORY]}
+        request = {
+            "listeners": [ENDPOINT | {"name": "SSL", "security_protocol": SSL}],
+            "features": self.features,
+            "log_dirs": [DIRECTORY],
+        }
         request |= {"incarnation_id": UNKNOWN_ID, "rack": self.pick(None, "north"), "is_migrating_zk_broker": self.chance(0.1)}
         previous = self.broker["broker_epoch"]
         answer = self.send("BrokerRegistration", broker_id=ABSENT_BROKER, previous_broker_epoch=previous, **request, **CLUSTER)
@@ -76,7 +82,7 @@ class Controller(Family):
     @action()
     def register_controller(self) -> None:
         # A registration cannot be removed, so its features must allow whatever later sequences ask.
-        request = {"incarnation_id": UNKNOWN_ID, "listeners": [ENDPOINT], "features": self.features}
+        request = {"incarnation_id": UNKNOWN_ID, "listeners": [ENDPOINT | {"security_protocol": SSL}], "features": self.features}
         self.send("ControllerRegistration", keep=["features"], controller_id=ABSENT_BROKER, **request)
 
     @action(2)

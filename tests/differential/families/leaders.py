@@ -13,7 +13,7 @@ class Leaders(Records):
     keep = ("timeout_ms", "replica_id", "replica_state")
 
     def create(self) -> None:
-        self.create_topic(TOPIC, [1, 2, 3], [2, 3], configs={"min.insync.replicas": self.pick("1", "2")})
+        self.create_topic(TOPIC, [1, 2, 3], [2, 3, 1], configs={"min.insync.replicas": self.pick("1", "2")})
         self.look_up()
 
     def look_up(self) -> None:

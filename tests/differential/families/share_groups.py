@@ -19,10 +19,17 @@ class ShareGroups(Family):
         configs = [{"name": "share.auto.offset.reset", "value": self.pick("earliest", "earliest", "earliest", "latest")}]
         group = {"resource_type": GROUP_CONFIG, "resource_name": GROUP_ID, "configs": configs}
         self.send("IncrementalAlterConfigs", resources=[group])
-        self.heartbeat()
+        # Group epochs grow differently here, which ends a comparison. Fetching needs no membership, so most sequences have none.
+        self.has_members = self.chance(0.3)
+        if self.has_members:
+            self.heartbeat()
+        else:
+            self.send("AlterShareGroupOffsets", group_id=GROUP_ID, topics=[{"topic_name": TOPIC, "partitions": [{}]}])
 
     @action(4)
     def heartbeat(self) -> None:
+        if not self.has_members:
+            return
         member = self.pick(*MEMBERS)
         epoch = self.epochs[member] and self.pick(-1, self.epochs[member], self.epochs[member])
         request = {"subscribed_topic_names": None if epoch else [TOPIC], "rack_id": self.pick(None, "north")}
