@@ -7,6 +7,8 @@ from tinykraft_wire.protocol.message import Struct
 
 def covered(step: Step) -> set[str]:
     """Return the step's version, and the fields that it sets to something other than their default."""
+    if step.via == "alice":  # Her requests are often denied before their fields are read.
+        return set()
     return {f"{step.api} v{step.version}", *_set_fields(APIS[step.api].request, step.values, step.version, f"{step.api} ")}
 
 

@@ -20,6 +20,7 @@ def mutate(
 ) -> str:
     """Change `values` in place, and say how. The fields that `keep` names stay as they are, with all that they contain.
 
+    With `name[]`, a list keeps its length and order, but its elements can change.
     If `only` has paths, one of those is changed or none.
     """
     places = [place for place in _places(cls, values, version, keep, "") if not only or place[0] in only]
@@ -50,7 +51,8 @@ def _places(cls: Any, values: Values, version: int, keep: Collection[str], prefi
     for field in fields(cls, version):
         if field.name not in keep:
             value = values[field.name]
-            yield prefix + field.name, values, field
+            if f"{field.name}[]" not in keep:
+                yield prefix + field.name, values, field
             for part in value if isinstance(value, list) else [value]:
                 if isinstance(part, dict):
                     yield from _places(inner(field), part, version, keep, f"{prefix}{field.name}.")

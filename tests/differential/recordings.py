@@ -13,14 +13,14 @@ from pathlib import Path
 from differential.comparison import differences
 from differential.covering import covered, declared
 from differential.families import FAMILIES
-from differential.sequences import drawn, repeat
+from differential.sequences import ACTIONS, drawn, repeat
 from differential.session import PATIENCE_SECONDS, Session, Step, Trace
 from differential.target import Target
 
 TESTDATA = Path(__file__).with_name("testdata")
 SEQUENCES_MIN, SEQUENCES_MAX = 8, 40
 # Sequences on three brokers are slow, and have no version or field of their own.
-REPLICATED_SEQUENCES = 4
+REPLICATED_SEQUENCES = 2
 # A sample is complete after this many sequences in a row without a new version or field.
 MISSES_MAX = 4
 
@@ -42,9 +42,10 @@ def path_of(family: str) -> Path:
 def sample(family: str, kafka: Target, seed: int) -> list[Trace]:
     """Play sequences that prefer the versions and fields which are not covered yet, until they find no more."""
     chosen, uncovered, misses = list[Trace](), declared(), 0
-    for seeds in islice(drawn(f"{family} {seed}"), SEQUENCES_MAX if FAMILIES[family].brokers == 1 else REPLICATED_SEQUENCES):
+    sequences, actions = (SEQUENCES_MAX, ACTIONS) if FAMILIES[family].brokers == 1 else (REPLICATED_SEQUENCES, ACTIONS // 2)
+    for seeds in islice(drawn(f"{family} {seed}"), sequences):
         with closing(Session(kafka)) as session:
-            trace = FAMILIES[family](session, uncovered).play(seeds)
+            trace = FAMILIES[family](session, uncovered).play(seeds[:actions])
         new = uncovered.intersection(name for step, _ in trace for name in covered(step))
         misses = 0 if new else misses + 1
         if (new or len(chosen) < SEQUENCES_MIN) and _is_steady(trace, kafka):

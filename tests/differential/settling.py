@@ -27,7 +27,8 @@ def settle(target: Target, symbols: Symbols, api: str, request: Values, answer: 
         target.await_metadata()
     if api in END_TRANSACTIONS and request["transactional_id"]:
         poll(lambda: _has_written_markers(target, request["transactional_id"]))
-    if creates_topics or api in CHANGE_PARTITIONS or (len(target.nodes) > 1 and api in {"Produce", *END_TRANSACTIONS}):
+    may_append = api == "Produce" or (api in END_TRANSACTIONS and request["transactional_id"])
+    if creates_topics or api in CHANGE_PARTITIONS or (may_append and len(target.nodes) > 1):
         poll(lambda: _replicas_agree(target, symbols))
     if api == "ShareGroupHeartbeat" and succeeded(answer) and answer["member_epoch"] > 0:
         poll(lambda: _has_initialized_shares(target, request), 1)

@@ -20,8 +20,11 @@ OLD_EPOCHS = (0, -1)
 
 
 class Controller(Family):
-    # Kafka's controller halts when a broker registers a listener without a name.
-    keep = ("listeners", "broker_id", "controller_id", "replica_epoch", "leader_epoch", "current_leader_epoch")
+    keep = (
+        *("broker_id", "controller_id", "replica_epoch", "leader_epoch", "current_leader_epoch"),
+        # Kafka's controller halts for a listener without a name, and for an empty list in some requests of the quorum.
+        *("listeners", "topics[]", "partitions[]"),
+    )
 
     def begin(self) -> None:
         self.via = "controller"
