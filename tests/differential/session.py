@@ -56,18 +56,22 @@ class Session:
         self.waiting: dict[int, Connection] = {}  # by the number of the step
         self._patience_seconds = patience_seconds
         self._connections: dict[tuple[str, int], Connection] = {}
-        self._used_apis: set[str] = set()
+        self._steps: list[Step] = []
 
     def close(self) -> None:
         for connection in (*self._connections.values(), *self.waiting.values()):
             connection.close()
-        clean_up(self.target, self.symbols.prefix, self._used_apis)
+        try:
+            clean_up(self.target, self.symbols.prefix, {step.api for step in self._steps})
+        except (AssertionError, OSError) as error:
+            error.add_note("\n".join(["The broker may have stopped. The last steps were:", *map(repr, self._steps[-3:])]))
+            raise
 
     def run(self, step: Step, expected: Values | None = None) -> Values:
         """Return the answer, with symbols, once the brokers have settled. Raises Unbound if an earlier step is missing."""
         is_due = not step.may_wait or expected not in (None, WAITS)
         request = self.symbols.resolved(step.values)
-        self._used_apis.add(step.api)
+        self._steps.append(step)
         if step.resumes is None:
             answer = self._ask(step, request, is_due)
             if PASSING_ERRORS.intersection(errors(answer)):

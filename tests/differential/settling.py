@@ -52,7 +52,10 @@ def _replicas_agree(target: Target, symbols: Symbols) -> bool:
             answer = target.nodes[partition["leader_id"]].ask("ListOffsets", replica_id=DEBUGGING_REPLICA, topics=latest)
             (end,) = find(answer, "offset")
             at_end = [{"topic": name, "partitions": [{"partition": index, "fetch_offset": end}]}]
-            if end < 0 or any(find(target.nodes[n].ask("Fetch", 12, topics=at_end), "high_watermark") != [end] for n in replicas):
+            answers = [target.nodes[node].ask("Fetch", 12, topics=at_end) for node in replicas]
+            # Our followers serve no consumers unless a replica selector is set.
+            served = [answer for answer in answers if errors(answer) != [ErrorCode.NOT_LEADER_OR_FOLLOWER]]
+            if end < 0 or any(find(answer, "high_watermark") != [end] for answer in served):
                 return False
     return True
 

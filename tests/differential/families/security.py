@@ -121,7 +121,7 @@ class Security(Family):
         self.send("SaslHandshake", mechanism="PLAIN")
         self.send("SaslAuthenticate", auth_bytes="\0alice\0secret")
 
-    @action()
+    @action(3)
     def use_delegation_tokens(self) -> None:
         user = {"principal_type": "User", "principal_name": "alice"}
         owner = {f"owner_{name}": value for name, value in user.items()}
@@ -131,7 +131,8 @@ class Security(Family):
             ("ExpireDelegationToken", {"hmac": "token", "expiry_time_period_ms": 1000}),
             ("DescribeDelegationToken", {"owners": [user]}),
         )
-        self.send(api, via=self.pick("broker", "alice"), **request)
+        self.send(api, **request)
+        self.send(api, via="alice", **request)
 
     def inspect(self) -> None:
         self.send("DescribeAcls", **ANY_ACL)
