@@ -91,8 +91,7 @@ SUITES = (
     Suite("differential", "conformance", "tests/differential", FULL),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("web.pages", "services", "services/web", only=WEB_PAGES),
-    # The tests in `inside` are run by this suite's own tests, with Python for Windows.
-    Suite("windows", "windows", "tests/windows", FULL, without=("inside",)),
+    Suite("windows", "windows", "tests/windows", FULL),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises"),

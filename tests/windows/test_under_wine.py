@@ -1,4 +1,4 @@
-"""Runs the broker and its tests with Python for Windows under Wine. README.md says which tests cannot apply, and why."""
+"""Runs the broker and its tests with Python for Windows under Wine."""
 
 import contextlib
 import os
@@ -84,7 +84,7 @@ def test_a_broker_works_on_windows_with_the_data_of_linux_and_back(run_pytest, k
     directory = tmp_path / "moved"
     with BrokerProcess(directory=directory) as broker:
         add_records(broker, "linux")
-    counts = run_pytest("tests/windows/inside", MOVED_DATA=windows_path(directory))
+    counts = run_pytest("tests/windows/scenario.py", MOVED_DATA=windows_path(directory))
     assert counts["skipped"] == "0"
     with BrokerProcess(directory=directory) as broker:
         check_records(broker, ["linux", "windows"])

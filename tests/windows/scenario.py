@@ -1,4 +1,4 @@
-"""A short scenario that runs on Windows, through the pytest fixtures as a user has them. `../test_under_wine.py` starts it."""
+"""A short scenario that runs on Windows, through the pytest fixtures as a user has them. `test_under_wine.py` starts it."""
 
 import contextlib
 import os
