@@ -470,6 +470,11 @@ class LocalLog:
         except OSError as error:
             raise self._unreadable(error) from error
 
+    @property
+    def slice_end_offset(self) -> int:
+        """The offset after the last `slice` that had batches."""
+        return self._reader.sliced.stop
+
     def aborted_in_slice(self) -> list[AbortedTransaction]:
         return self.aborted_among(self._reader.sliced) if self.has_transactions else []
 

@@ -354,26 +354,30 @@ class Partition:
     def read_as_follower(self, fetch: FollowerFetch, max_bytes: int, *, at_least_one: bool) -> Batches | DivergingEpoch | None:
         """Return the records that a follower lacks, committed or not; or the epoch at which its log diverges; or None.
 
-        The log has diverged if the leader skipped the follower's last epoch, or that epoch ends here before the fetch offset.
         Raises KafkaError (OFFSET_OUT_OF_RANGE) if the offset is outside this log, or the epoch is newer than all of its own.
         """
         if fetch.last_fetched_epoch == NO_EPOCH:
             if fetch.offset > self.log.log_end_offset:
                 # The follower is past this log's end, as after an unclean election, and has no epoch to compare.
                 return DivergingEpoch(self.leader_epoch, self.log.log_end_offset)
-        else:
-            epoch, end_offset = self.log.end_offset_for_epoch(fetch.last_fetched_epoch)
-            if epoch == NO_EPOCH:
-                why = f"epoch {fetch.last_fetched_epoch} of {self} is newer than all in its log"
-                raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, why)
-            if epoch < fetch.last_fetched_epoch or end_offset < fetch.offset:
-                return DivergingEpoch(epoch, end_offset)
+        elif diverging := self.diverging_epoch(fetch.offset, fetch.last_fetched_epoch):
+            return diverging
         if fetch.offset == self.log.log_end_offset:
             return None
         self._check_range(fetch.offset)
         if fetch.is_disk_full:
             return None
         return self.log.slice(fetch.offset, max_bytes, self.released_offset, at_least_one=at_least_one)
+
+    def diverging_epoch(self, offset: int, last_fetched_epoch: int) -> DivergingEpoch | None:
+        """Return where a reader's records differ from this log, which skipped its last epoch or ended it before `offset`.
+
+        Raises KafkaError (OFFSET_OUT_OF_RANGE) if the epoch is newer than all in this log.
+        """
+        epoch, end_offset = self.log.end_offset_for_epoch(last_fetched_epoch)
+        if epoch == NO_EPOCH:
+            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"epoch {last_fetched_epoch} of {self} is newer than all in its log")
+        return DivergingEpoch(epoch, end_offset) if epoch < last_fetched_epoch or end_offset < offset else None
 
     def _check_range(self, offset: int) -> None:
         if offset < self.log.log_start_offset or offset > self.log.log_end_offset:

@@ -220,6 +220,47 @@ def test_min_bytes_counts_across_all_partitions(node: Node) -> None:
     assert (waiters(node), waiters(node, index=1)) == (0, 0)
 
 
+@pytest.mark.parametrize("reason", ["partition limit", "response limit", "other partition", "end of segment", "read error"])
+def test_a_read_that_stops_short_of_a_backlog_does_not_wait_for_min_bytes(node: Node, reason: str) -> None:
+    node.topic("t", 2)
+    log = node.partition("t").log
+    node.produce("t", b"first")
+    if reason == "end of segment":
+        log.roll(node.clock.wall_ms())
+    if reason == "read error":
+        log.active.suspect = range(log.active.size, log.active.size + 1)
+    node.produce("t", bytes(5000), index=int(reason == "other partition"))
+    topic = wanted("t", 0, 0, max_bytes=2000 if reason in ("partition limit", "other partition") else 100_000)
+    max_bytes = 2000 if reason == "response limit" else 100_000
+    asked = node.send(request(topic, max_wait_ms=10_000, min_bytes=2000, max_bytes=max_bytes), BY_NAME)
+    assert values(parts(asked.answers[0])["t", 0]) == [b"first"]
+
+
+def test_an_append_that_does_not_fit_into_the_partitions_limit_ends_the_wait(node: Node) -> None:
+    node.topic("t")
+    node.produce("t", b"first")
+    asked = node.send(request(wanted("t", 0, max_bytes=2000), max_wait_ms=10_000, min_bytes=2000), BY_NAME)
+    assert asked.answers == []
+    node.produce("t", bytes(5000))
+    node.pass_time(0)
+    assert values(parts(asked.answers[0])["t", 0]) == [b"first"]
+
+
+def test_last_fetched_epoch_reveals_records_that_a_later_epoch_has_replaced(node: Node) -> None:
+    node.topic("t")
+    for value in (b"a", b"b", b"c"):
+        node.produce("t", value)
+    node.partition("t").log.epochs.assign(2, 2)  # Epoch 0 ends at offset 2, and this log has no epoch 1.
+
+    def fetched(offset: int, last_epoch: int) -> tuple[int, int, list[bytes | None]]:
+        topic = wanted("t", offset)
+        topic.partitions[0].last_fetched_epoch = last_epoch
+        data = parts(node.send(request(topic, max_wait_ms=10_000), BY_NAME).answers[0])["t", 0]
+        return data.diverging_epoch.epoch, data.diverging_epoch.end_offset, values(data)
+
+    assert [fetched(3, 0), fetched(2, 1), fetched(2, 0)] == [(0, 2, []), (0, 2, []), (-1, -1, [b"c"])]
+
+
 def test_min_bytes_is_capped_by_max_bytes(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"x" * 100)

@@ -370,3 +370,12 @@ def test_a_client_over_its_quota_waits_and_loses_no_delivery(node: Node) -> None
         throttled_ms += response.throttle_time_ms
     assert given == [(offset, offset, 1) for offset in range(10)]
     assert min(throttled_ms, node.clock.now_ms - began_ms) > 20_000
+
+
+def test_a_batch_that_does_not_fit_into_the_response_is_no_reason_to_wait_for_min_bytes(node: Node) -> None:
+    node.produce("t", b"v")
+    node.produce("t", bytes(5000), index=1)
+    member = Member(node)
+    member.indexes = (0, 1)
+    member.send(member.fetch_request(min_bytes=2000, max_bytes=3000), 2)
+    assert acquired(member.woken()) == [(0, 0, 1)]

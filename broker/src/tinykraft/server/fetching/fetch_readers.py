@@ -29,6 +29,9 @@ class Redirect(NamedTuple):
     replica_id: int
 
 
+Outcome = Batches | DivergingEpoch | Redirect | None
+
+
 @dataclass(slots=True)
 class Found:
     """The result of reading one partition. It is lighter than a response message, because most results are never sent."""
@@ -46,6 +49,8 @@ class Found:
     high_watermark: int = -1
     log_start_offset: int = -1
     redirect: Redirect | None = None
+    # The bytes that count towards min_bytes besides `size`, because the read left records behind.
+    backlog_bytes: int = 0
 
 
 class Reader(Protocol):
@@ -57,9 +62,7 @@ class Reader(Protocol):
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         """Return the partitions to read."""
 
-    def read(
-        self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
-    ) -> Batches | DivergingEpoch | Redirect | None:
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Outcome:
         """Return the available batches, or where the reader's log diverges, or the replica to fetch from instead.
 
         Raises KafkaError if the partition cannot be read at this offset.
@@ -102,8 +105,10 @@ class ConsumerReader:
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         return self._asked.partitions.items()
 
-    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Outcome:
         partition.leading(wanted.current_leader_epoch)  # Raises KafkaError unless this node leads in that epoch.
+        if wanted.last_fetched_epoch >= 0 and (diverging := _truncation(partition, wanted)):
+            return diverging
         read = partition.read_stable if self.read_committed else partition.read
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
@@ -157,12 +162,14 @@ class RackAwareReader(ConsumerReader):
         super().__init__(asked, replicas, read_committed=read_committed)
         self._in_rack = in_rack
 
-    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Outcome:
         partition.check_readable(wanted.current_leader_epoch)
         if partition.leader is not None and wanted.fetch_offset >= partition.log.log_start_offset:
             replica_id = preferred_read_replica(partition.leader, wanted.fetch_offset, self._in_rack)
             if replica_id != NO_REPLICA:
                 return Redirect(replica_id)
+        if wanted.last_fetched_epoch >= 0 and (diverging := _truncation(partition, wanted)):
+            return diverging
         read = partition.read_stable if self.read_committed else partition.read
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
@@ -170,10 +177,19 @@ class RackAwareReader(ConsumerReader):
 class DebuggingReader(ConsumerReader):
     """Reads for a tool that compares replicas, such as kafka-replica-verification. Each replica serves its committed records."""
 
-    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Outcome:
         partition.check_readable(wanted.current_leader_epoch, even_out_of_sync=True)
+        if wanted.last_fetched_epoch >= 0 and (diverging := _truncation(partition, wanted)):
+            return diverging
         read = partition.read_stable if self.read_committed else partition.read
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+
+
+def _truncation(partition: Partition, wanted: Wanted) -> DivergingEpoch | None:
+    """Return where records that a consumer has read were truncated. An offset before the log's start is out of range instead."""
+    if wanted.fetch_offset < partition.log.log_start_offset:
+        return None
+    return partition.diverging_epoch(wanted.fetch_offset, wanted.last_fetched_epoch)
 
 
 def _known_size(partition: Partition) -> int:

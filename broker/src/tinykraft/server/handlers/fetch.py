@@ -33,7 +33,7 @@ from tinykraft.clock.lazy_timer import LazyTimer
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
-from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, DivergingEpoch
+from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, DivergingEpoch, Partition
 from tinykraft.server.connections.transfer import COPIED_BYTES_MAX
 from tinykraft.server.fetching.fetch_readers import (
     ConsumerReader,
@@ -186,7 +186,10 @@ class PendingFetch:
         size = sum(map(_SIZE, found))
         # A read that took several turns must not wait, since it may have missed changes to its first partitions.
         is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
-        if self._must_respond or size >= self._min_bytes or is_full or self._is_urgent(found):
+        lacking = self._min_bytes - size
+        if self._min_bytes > 1:
+            lacking -= sum(result.backlog_bytes for result in found)
+        if self._must_respond or lacking <= 0 or is_full or self._is_urgent(found):
             self._respond(found, size)
         elif self._reads.waited and not self._is_retrying:
             # Records may have arrived during the wait for the disk, when this request was not listening for them. Read again.
@@ -194,7 +197,7 @@ class PendingFetch:
             self.try_complete()
         else:
             self._is_retrying = False
-            self._wait(found, self._min_bytes - size)
+            self._wait(found, lacking)
 
     def _wait(self, found: Sequence[Found], lacking: int) -> None:
         if self._timer is None:
@@ -283,6 +286,8 @@ class PendingFetch:
                 if self._reader.read_committed:
                     found.aborted = partition.log.aborted_in_slice()
                 found.batches, found.size = batches, len(batches)
+            if self._min_bytes > 1 and found.size < self._min_bytes and (found.size or not at_least_one):
+                found.backlog_bytes = self._backlog_bytes(partition, found, max_bytes)
         except KafkaError as error:
             found.error = error.code
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
@@ -291,6 +296,23 @@ class PendingFetch:
             return found
         found.high_watermark, found.log_start_offset = partition.high_watermark, partition.log.log_start_offset
         return found
+
+    def _backlog_bytes(self, partition: Partition, found: Found, max_bytes: int) -> int:
+        """Return how much the records that the last read left behind count towards min_bytes. Source: ``DelayedFetch``.
+
+        A read returns whole batches, so it ends a little below the partition's limit; it then counts as that limit. If it ended
+        at the response's limit, at the end of a segment or at a read error, no wait could add to it, so it counts as enough.
+        """
+        log, wanted = partition.log, found.wanted
+        if self._reader.is_follower:
+            end_offset = partition.released_offset if found.size else 0  # It may have been throttled, or its disk is full.
+        else:
+            end_offset = partition.last_stable_offset if self._reader.read_committed else partition.high_watermark
+        if (log.slice_end_offset if found.size else wanted.fetch_offset) >= end_offset:
+            return 0
+        if max_bytes < wanted.max_bytes or wanted.fetch_offset < log.active.base_offset or log.active.suspect:
+            return self._min_bytes
+        return max(0, wanted.max_bytes - found.size)
 
     def _check(self, topic: str, may_read: dict[str, bool]) -> None:
         if topic not in may_read:

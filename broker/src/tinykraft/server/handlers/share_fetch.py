@@ -118,6 +118,7 @@ class PendingShareFetch:
         self._is_busy = True
         # Set after an attempt that found only aborted records: later attempts read on towards the high watermark.
         self._reads_far = False
+        self._has_backlog = False  # the last attempt stopped short of the available records, so waiting would add nothing
         session.move_on()  # supersede the session's previous fetch, if that is still waiting
         # These are called when a newer fetch arrives, when the client disconnects, and when another request queues behind this.
         session.supersede, context.abandon, context.hurry = self._superseded, self._end, self._finish
@@ -192,6 +193,7 @@ class PendingShareFetch:
         is_enough = sum(len(read.batches) for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
         # A read stops at the end of its log segment. Only the active segment grows, so waiting would add nothing to an older one.
         is_enough |= any(read.found.last < leader.partition.log.active.base_offset for leader, read in found)
+        is_enough |= self._has_backlog and bool(found)
         is_due = self._is_due or not self._leaders or not self._may_acquire
         is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
@@ -227,6 +229,7 @@ class PendingShareFetch:
     def _read(self) -> Reads:
         """Read candidate batches until there are enough. This may be repeated after a disk read, so it acquires nothing."""
         reads: Reads = []
+        self._has_backlog = False
         records, size, available, batches = self._request.max_records, 0, 0, BATCHES_PER_TURN
         for key, leader in self._leaders.items() if self._may_acquire else ():
             if (offset := leader.next_offset()) is None or leader.state is None or not leader.is_current:
@@ -246,12 +249,17 @@ class PendingShareFetch:
             except KafkaError as error:
                 reads.append((leader, error))
                 continue
+            partition = leader.partition
+            end_offset = partition.last_stable_offset if leader.read_committed else partition.high_watermark
+            # A batch may not fit into the rest of the response, and a read ends early after a read error.
+            self._has_backlog |= (offset if read is None else partition.log.slice_end_offset) < end_offset
             if read is not None:
                 reads.append((leader, read))
                 records -= count + max(0, read.found.last + 1 - leader.state.spans.end)  # those to redeliver, plus the new ones
                 size, batches = size + read.positions[-1], batches - len(read.base_offsets)
                 available += len(read.batches)
             if (records <= 0 and available >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
+                self._has_backlog = True
                 break
         return reads
 
