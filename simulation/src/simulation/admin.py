@@ -91,7 +91,8 @@ class Admin(CheckedClient):
 
     def add_partitions(self, topic_id: UUID, count: int) -> Script:
         topic = self.oracle.topics[topic_id]
-        request = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name=topic.name, count=count, assignments=None)])
+        grown = CreatePartitionsTopic(name=topic.name, count=count, assignments=None)
+        request = CreatePartitionsRequest(topics=[grown], timeout_ms=4000)
         _, code = yield from self.retried(
             f"partitions of {topic.name}", lambda: request, lambda r: r.results[0].error_code, also=STOPPING
         )

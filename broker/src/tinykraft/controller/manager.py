@@ -105,6 +105,24 @@ LOADED_LATER: dict[int, str] = {
 }
 
 
+# The requests whose timeout is a deadline for Kafka's controller, each with the field that lists its work. It ignores other ones.
+WITH_DEADLINE: dict[int, str] = {
+    ApiKey.CREATE_TOPICS: "topics",
+    ApiKey.DELETE_TOPICS: "topics",
+    ApiKey.CREATE_PARTITIONS: "topics",
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: "topics",
+    ApiKey.ELECT_LEADERS: "topic_partitions",  # None means all partitions.
+}
+
+
+def _is_expired(request: Any) -> bool:
+    """Whether the request has work to do and a timeout of 0 or less, so that its deadline has passed when it arrives."""
+    field = WITH_DEADLINE.get(request.API_KEY)
+    if field is None or request.timeout_ms > 0:
+        return False
+    return getattr(request, field) != [] or (isinstance(request, DeleteTopicsRequest) and bool(request.topic_names))
+
+
 def _decision(request: Request) -> tuple[Decide, Refuse]:
     later = LOADED_LATER.get(request.API_KEY)
     decisions = DECISIONS if later is None else importlib.import_module(f"tinykraft.controller.{later}").DECISIONS
@@ -224,6 +242,9 @@ class ControllerManager:
             return
         if isinstance(request, VoterRequest):
             self._change_voters(request, on_done)
+            return
+        if _is_expired(request):
+            on_done(refuse(request, ErrorCode.REQUEST_TIMED_OUT, "Nothing was changed: the request needs a timeout above 0."))
             return
         result = _decision(request)[0](request, self._context(caller))
         held: BrokerSession | None = None

@@ -85,7 +85,7 @@ class ControllerChannel:
         if isinstance(request, OWN_REQUESTS):
             self._ask(request, version, on_done)
             return
-        # Some clients leave the timeout at 0. That is no reason to give up on a controller that responds.
+        # The controller decides what a timeout of 0 means for each request, so such a request needs time to reach it.
         timeout_ms = max(getattr(request, "timeout_ms", FORWARD_TIMEOUT_MS), 0) or OWN_TIMEOUT_MS
         _Forwarding(self, self._clock, request, version, timeout_ms=timeout_ms, on_done=on_done, caller=caller).attempt()
 

@@ -28,10 +28,12 @@ def test_every_version_returns_the_assignment(ready: Node, version: int) -> None
 @pytest.mark.parametrize("version", range(6))
 def test_unknown_member_is_rejected(ready: Node, version: int) -> None:
     request = SyncGroupRequest(group_id="g", generation_id=1, member_id="stranger")
+    if version >= 5:
+        request.protocol_type, request.protocol_name = "consumer", "range"
     response = ready.ask(request, version)
     assert (response.error_code, response.assignment) == (ErrorCode.UNKNOWN_MEMBER_ID, b"")
 
 
 def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
-    request = SyncGroupRequest(group_id="g", generation_id=1, member_id="m")
+    request = SyncGroupRequest(group_id="g", generation_id=1, member_id="m", protocol_type="consumer", protocol_name="range")
     assert node.ask(request).error_code == ErrorCode.NOT_COORDINATOR

@@ -150,7 +150,7 @@ def test_envelope_checks_the_permissions_of_both_broker_and_client(node: Node) -
     grant(node, acl("DELETE", "TOPIC", "t", host="10.0.0.7"))
 
     def forward(principal: bytes, address: bytes, sender: str = "ANONYMOUS") -> str:
-        envelope = _envelope(DeleteTopicsRequest(topic_names=["t"]), 4, "client", principal, address)
+        envelope = _envelope(DeleteTopicsRequest(topic_names=["t"], timeout_ms=1000), 4, "client", principal, address)
         return codes([User(node, sender, "CONTROLLER").ask(envelope, 0)])[0]
 
     there = bytes([10, 0, 0, 7])

@@ -8,12 +8,18 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 PROTOCOL_SINCE = 5  # from this version on, a request must name the group's protocol type and protocol
 
 
-def handle(request: SyncGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: SyncGroupRequest, context: RequestContext, broker: BrokerServices) -> SyncGroupResponse | Deferred:
+    if _lacks_protocol(request, context.api_version):
+        return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     broker.groups.sync_group(request, context.respond)
     return DEFERRED  # the coordinator sends the response, by calling `context.respond`
 
 
 def refuse(request: SyncGroupRequest, version: int, error: KafkaError) -> SyncGroupResponse:
     """Build the response to an unauthorized request. As in Kafka, a missing protocol takes precedence."""
-    lacks_protocol = version >= PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name)
-    return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL if lacks_protocol else error.code)
+    code = ErrorCode.INCONSISTENT_GROUP_PROTOCOL if _lacks_protocol(request, version) else error.code
+    return SyncGroupResponse(error_code=code)
+
+
+def _lacks_protocol(request: SyncGroupRequest, version: int) -> bool:
+    return version >= PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name)
