@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 import pytest
 from tinykraft.controller import quotas
+from tinykraft.metadata.quotas import entity_of
 from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntityData, EntryData, OpData
 
 from .cluster import Cluster, outcomes
@@ -32,8 +33,9 @@ def entry(entity: Entity, *changes: tuple[str, float | None]) -> EntryData:
 def alter(cluster: Cluster, *entries: EntryData, validate_only: bool = False) -> list[tuple[str, str | None]]:
     request = AlterClientQuotasRequest(entries=list(entries), validate_only=validate_only)
     results = cluster.decide(quotas.alter_quotas, request).entries
-    assert [result.entity for result in results] == [asked.entity for asked in entries]
-    return outcomes(results)
+    by_entity = {entity_of(result.entity): result for result in results}
+    assert len(results) == len({entity_of(asked.entity) for asked in entries})
+    return outcomes([by_entity[entity_of(asked.entity)] for asked in entries])
 
 
 @pytest.mark.parametrize(
@@ -59,7 +61,6 @@ def test_a_quota_is_set_and_removed(entity: Entity, key: str, value: float) -> N
     ("refused", "message"),
     [
         (entry(()), "Invalid empty client quota entity"),
-        (entry([*ALICE, *BOB]), "Invalid client quota entity: it names a type twice"),
         (entry([("g" * 101, "g")]), f"Unhandled client quota entity type: {'g' * 100}; it takes user, client-id, ip"),
         (entry([("user", "")]), "Empty user not supported"),
         (
@@ -88,11 +89,17 @@ def test_a_refused_entity_gets_none_of_its_changes_and_the_others_get_theirs(ref
     assert cluster.image.quotas == {BOB: {PRODUCE: 5}}
 
 
-def test_an_entity_that_is_named_twice_is_not_changed() -> None:
+def test_an_entity_that_is_named_twice_gets_an_error_and_only_its_first_changes() -> None:
     cluster = Cluster()
-    refusal = ("INVALID_REQUEST", "Ignoring duplicate entity: name each entity once")
+    refusal = ("INVALID_REQUEST", "Ignoring duplicate entity: name each entity once; only its first entry was considered")
     assert alter(cluster, entry(ALICE, (PRODUCE, 1)), entry(ALICE, (CONSUME, 1))) == [refusal] * 2
-    assert not cluster.image.quotas
+    assert cluster.image.quotas == {ALICE: {PRODUCE: 1}}
+
+
+def test_the_last_name_counts_for_a_repeated_type() -> None:
+    cluster = Cluster()
+    assert alter(cluster, entry([*BOB, *ALICE], (PRODUCE, 1))) == [ACCEPTED]
+    assert cluster.image.quotas == {ALICE: {PRODUCE: 1}}
 
 
 def test_a_validation_and_a_change_to_the_present_value_write_nothing() -> None:

@@ -7,7 +7,6 @@ resolved.
 
 import math
 import sys
-from collections import Counter
 from collections.abc import Mapping
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -15,6 +14,7 @@ from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
+    EntityData,
     EntryData,
     OpData,
     ResponseEntryData,
@@ -23,6 +23,7 @@ from tinykraft_wire.protocol.messages.metadata_records import ClientQuotaRecord,
 
 from tinykraft.controller.context import RECORDS_PER_REQUEST_MAX, DecisionContext
 from tinykraft.core import Result
+from tinykraft.metadata.quota_order import DEFAULT_MAP_SIZE, entity_hash, in_map_order, ordered_parts
 from tinykraft.metadata.quotas import CLIENT_ID, CONSUMER_BYTE_RATE, IP, PRODUCER_BYTE_RATE, USER, Entity, entity_of
 from tinykraft.principal import address_of
 
@@ -41,20 +42,23 @@ SHOWN_CHARACTERS = 100
 
 def alter_quotas(request: AlterClientQuotasRequest, context: DecisionContext) -> Result[Record, AlterClientQuotasResponse]:
     """Apply the requested quota changes. Those of one entity are applied all or not at all."""
-    times = Counter(entity_of(entry.entity) for entry in request.entries)
-    results, records = [], []
+    results: dict[Entity, ResponseEntryData] = {}
+    records = []
     for entry in request.entries:
+        entity = entity_of(entry.entity)
+        parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in ordered_parts(entity)]
         try:
-            if times[entity_of(entry.entity)] > 1:
-                raise _invalid("Ignoring duplicate entity: name each entity once")
+            if entity in results:  # As in Kafka, the error replaces the result of the first entry, whose changes stay.
+                raise _invalid("Ignoring duplicate entity: name each entity once; only its first entry was considered")
             records += _changes(entry, context)
-            results.append(ResponseEntryData(entity=entry.entity, error_message=None))
+            results[entity] = ResponseEntryData(entity=parts, error_message=None)
         except KafkaError as error:
-            results.append(_refused(entry, error))
+            results[entity] = ResponseEntryData(entity=parts, error_code=error.code, error_message=error.message)
     if len(records) > RECORDS_PER_REQUEST_MAX:
         text = f"Cannot change more than {RECORDS_PER_REQUEST_MAX} quotas in a single operation."
         return Result(refuse_alter(request, KafkaError(ErrorCode.POLICY_VIOLATION, text)))
-    return Result(AlterClientQuotasResponse(entries=results), [] if request.validate_only else records)
+    entries = [results[entity] for entity in in_map_order(results, entity_hash, DEFAULT_MAP_SIZE)]
+    return Result(AlterClientQuotasResponse(entries=entries), [] if request.validate_only else records)
 
 
 def _changes(entry: EntryData, context: DecisionContext) -> list[Record]:
@@ -78,8 +82,6 @@ def _limits_of(entity: Entity) -> Mapping[str, float]:
     names = dict(entity)
     if not entity:
         raise _invalid("Invalid empty client quota entity")
-    if len(names) < len(entity):
-        raise _invalid("Invalid client quota entity: it names a type twice")
     for kind, name in entity:
         if kind not in (USER, CLIENT_ID, IP):
             raise _invalid(f"Unhandled client quota entity type: {kind[:SHOWN_CHARACTERS]}; it takes {USER}, {CLIENT_ID}, {IP}")

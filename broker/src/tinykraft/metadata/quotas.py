@@ -18,4 +18,5 @@ class EntityPart(Protocol):
 
 
 def entity_of(parts: Iterable[EntityPart]) -> Entity:
-    return tuple(sorted(((part.entity_type, part.entity_name) for part in parts), key=lambda pair: pair[0]))
+    """Return the entity of these parts. As in Kafka, the last name counts for a type that is repeated."""
+    return tuple(sorted({part.entity_type: part.entity_name for part in parts}.items()))

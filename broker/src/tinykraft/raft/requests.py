@@ -155,7 +155,8 @@ class Requests:
             return
         topics = []
         for topic in request.topics:
-            known = topic.topic_name == METADATA_TOPIC
+            # Kafka knows only a request for the one partition of the metadata log, and nothing beside it.
+            known = topic.topic_name == METADATA_TOPIC and len(request.topics) == len(topic.partitions) == 1
             partitions = [self._describe(item.partition_index, known=known) for item in topic.partitions]
             topics.append(quorum.ResponseTopicData(topic_name=topic.topic_name, partitions=partitions))
         self._send_description(quorum.DescribeQuorumResponse(error_message=None, topics=topics, nodes=self._nodes()), context)

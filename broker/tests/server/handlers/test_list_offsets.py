@@ -90,7 +90,7 @@ def test_unknown_or_duplicate_partition_is_rejected(filled: Node) -> None:
     assert codes(filled.ask(request(LATEST, topic="none")).topics[0].partitions) == ["UNKNOWN_TOPIC_OR_PARTITION"]
     twice = request(LATEST)
     twice.topics[0].partitions *= 2
-    assert codes(filled.ask(twice).topics[0].partitions) == ["INVALID_REQUEST", "INVALID_REQUEST"]
+    assert codes(filled.ask(twice).topics[0].partitions) == ["INVALID_REQUEST"]
 
 
 def test_the_leader_epoch_is_checked(filled: Node) -> None:

@@ -57,8 +57,8 @@ def test_topics_can_be_named_by_id(node: Node) -> None:
         for topic_id, index in [(known, 0), (known, 9), (unknown, 0)]
     ]
     response = node.ask(ProduceRequest(acks=1, timeout_ms=1000, topic_data=topics), 13)
-    assert [topic.topic_id for topic in response.responses] == [known, known, unknown]
-    responses = [topic.partition_responses[0] for topic in response.responses]
+    assert [topic.topic_id for topic in response.responses] == [known, unknown]
+    responses = [result for topic in response.responses for result in topic.partition_responses]
     assert codes(responses) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION", "UNKNOWN_TOPIC_ID"]
     assert [result.base_offset for result in responses] == [0, -1, -1]
 

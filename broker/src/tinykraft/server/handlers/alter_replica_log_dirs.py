@@ -38,11 +38,10 @@ def refuse(request: AlterReplicaLogDirsRequest, version: int, error: KafkaError)
 
 
 def _response(request: AlterReplicaLogDirsRequest, code: Callable[[str, str, int], ErrorCode]) -> AlterReplicaLogDirsResponse:
+    # As in Kafka, the last directory counts for a partition that is named more than once.
+    paths = {(topic.name, index): entry.path for entry in request.dirs for topic in entry.topics for index in topic.partitions}
     results: dict[str, AlterReplicaLogDirTopicResult] = {}
-    for directory in request.dirs:
-        for topic in directory.topics:
-            results.setdefault(topic.name, AlterReplicaLogDirTopicResult(topic_name=topic.name)).partitions += [
-                AlterReplicaLogDirPartitionResult(partition_index=index, error_code=code(directory.path, topic.name, index))
-                for index in topic.partitions
-            ]
+    for (name, index), path in paths.items():
+        result = AlterReplicaLogDirPartitionResult(partition_index=index, error_code=code(path, name, index))
+        results.setdefault(name, AlterReplicaLogDirTopicResult(topic_name=name)).partitions.append(result)
     return AlterReplicaLogDirsResponse(results=list(results.values()))

@@ -19,6 +19,7 @@ from tinykraft.log.log_config import deletes
 from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.replication.partition import Partition
 from tinykraft.server.handler_support import risk_log
+from tinykraft.server.handler_support.repeats import without_repeats
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
 HIGH_WATERMARK = -1  # As the offset in a request: delete everything up to the high watermark.
@@ -46,7 +47,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             context.respond(response)
 
     count, starts = 0, {}
-    for topic in request.topics:
+    for topic in without_repeats(request.topics, "partitions", "partition_index"):
         results = DeleteRecordsTopicResult(name=topic.name)
         response.topics.append(results)
         is_allowed = broker.authorizer.allows(context, DELETE_TOPIC, topic.name)

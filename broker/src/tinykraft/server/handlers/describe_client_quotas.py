@@ -11,6 +11,7 @@ from tinykraft_wire.protocol.messages.describe_client_quotas import (
 )
 
 from tinykraft.clock.slices import Steps
+from tinykraft.metadata.quota_order import entity_hash, in_map_order, string_hash
 from tinykraft.metadata.quotas import CLIENT_ID, IP, USER, Entity
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
@@ -24,14 +25,16 @@ def handle(request: DescribeClientQuotasRequest, context: RequestContext, broker
         _check(request.components)
     except KafkaError as error:
         return refuse(request, context.api_version, error)
-    entries = []
-    for number, (entity, limits) in enumerate(broker.metadata.image.quotas.items(), 1):
+    quotas, hashes, entries = broker.metadata.image.quotas, {}, {}
+    for number, (entity, limits) in enumerate(quotas.items(), 1):
         if number % ENTITIES_PER_STEP == 0:
             yield  # Lets other requests run; the connection resumes this generator.
         if _matches(entity, request):
             parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity]
-            entries.append(EntryData(entity=parts, values=[ValueData(key=key, value=value) for key, value in limits.items()]))
-    return DescribeClientQuotasResponse(entries=entries)
+            values = [ValueData(key=key, value=limits[key]) for key in in_map_order(limits, string_hash)]
+            hashes[entity], entries[entity] = entity_hash(entity), EntryData(entity=parts, values=values)
+    ordered = in_map_order(entries, hashes.__getitem__, len(quotas))
+    return DescribeClientQuotasResponse(entries=[entries[entity] for entity in ordered])
 
 
 def refuse(request: DescribeClientQuotasRequest, version: int, error: KafkaError) -> DescribeClientQuotasResponse:

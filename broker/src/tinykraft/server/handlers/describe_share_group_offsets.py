@@ -78,7 +78,10 @@ def _wanted(
 ) -> list[tuple[str, list[int]]]:
     """Topics and partitions: those that are named, or all that the group has a state for and the client may see."""
     if asked.topics is not None:
-        return [(topic.topic_name, topic.partitions) for topic in asked.topics]
+        named: dict[str, dict[int, None]] = {}  # Each topic and partition is described once.
+        for topic in asked.topics:
+            named.setdefault(topic.topic_name, {}).update(dict.fromkeys(topic.partitions))
+        return [(name, list(indexes)) for name, indexes in named.items()]
     group = shares_of(asked.group_id, broker).shard.groups.get(asked.group_id)
     names = broker.metadata.image.names_by_id
     return sorted(

@@ -23,6 +23,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
 from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.log.reader import Search, TimestampOffset
 from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, Partition
+from tinykraft.server.handler_support.repeats import without_repeats
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 log = logging.getLogger("tinykraft.connection")
@@ -37,6 +38,7 @@ NOT_AVAILABLE_SINCE = 5
 
 def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     named = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
+    request.topics = without_repeats(request.topics, "partitions", "partition_index")
     response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
     searches: deque[Lookup] = deque()
     read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER

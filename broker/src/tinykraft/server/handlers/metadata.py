@@ -70,7 +70,8 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
             for name, topic in sorted(broker.metadata.image.topics.items())
         )
     else:
-        found = (_requested_topic(item.name, item.topic_id, request, context, broker) for item in request.topics or [])
+        named = dict.fromkeys((item.name, item.topic_id) for item in request.topics or [])  # A repeated topic is described once.
+        found = (_requested_topic(name, topic_id, request, context, broker) for name, topic_id in named)
     topics = []
     count = 0
     for topic in found:

@@ -11,6 +11,7 @@ A client over its quota has its batches appended, and is then throttled (`quotas
 """
 
 from functools import partial
+from operator import attrgetter
 from typing import cast
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -42,6 +43,7 @@ from tinykraft.log.validation import (
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.quotas import PRODUCER_BYTE_RATE
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
+from tinykraft.server.handler_support.repeats import without_repeats
 from tinykraft.server.producing.admission import Admissions, admit, has_transactional_batch
 from tinykraft.server.services import (
     DEFERRED,
@@ -65,6 +67,9 @@ ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request vers
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply] | Waiting:
     if broker.metadata.image.quotas:
         _charge_quota(context, broker)
+    topics = request.topic_data
+    if topics[1:] or (topics and topics[0].partition_data[1:]):  # As in Kafka, a repeated partition gets only its last batch.
+        request.topic_data = without_repeats(topics, "partition_data", "index", attrgetter("name", "topic_id"))
     admissions: Admissions = _take_denied(request, context, broker) if broker.authorizer.is_enabled else {}
     appends = _Appends(request, context, broker, admissions)
     if _is_light(request):

@@ -1,0 +1,24 @@
+"""Merges the topics and partitions that a message lists more than once, as Kafka does by collecting them in a map."""
+
+from collections.abc import Callable, Hashable, Iterable
+from operator import attrgetter
+from typing import Any, TypeVar
+
+Topic = TypeVar("Topic")
+
+
+def without_repeats(
+    topics: Iterable[Topic], field: str, index: str, key: Callable[[Any], Hashable] = attrgetter("name")
+) -> list[Topic]:
+    """Return the first entry of each topic, changed so that its list `field` has the last entry of each of its partitions.
+
+    `index` is the name of the field with a partition's number, and `key` identifies a topic. One without partitions is dropped.
+    """
+    merged: dict[Hashable, tuple[Topic, dict[int, Any]]] = {}
+    for topic in topics:
+        for partition in getattr(topic, field):
+            _, partitions = merged.setdefault(key(topic), (topic, {}))
+            partitions[getattr(partition, index)] = partition
+    for topic, partitions in merged.values():
+        setattr(topic, field, list(partitions.values()))
+    return [topic for topic, _ in merged.values()]
