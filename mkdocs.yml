@@ -106,6 +106,7 @@ nav:
   - Brokers:
       - Commands and settings: broker/README.md
       - What works: docs/what-works.md
+      - Settings without effect: docs/ignored-settings.md
       - Groups: docs/groups.md
       - Transactions: docs/transactions.md
       - Security: docs/security.md

@@ -55,14 +55,6 @@ MONTH_MS = 30 * 24 * 3600 * 1000
 GROUPS_PER_REQUEST = 5000
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
 GROUP_KEY, TRANSACTION_KEY = 0, 1
-# Starts a broker that checks for expired producers every 3 s. The usual ten minutes cannot be configured.
-START = """
-import sys
-from tinykraft.cli.main import main
-from tinykraft.node import upkeep
-upkeep.PRODUCER_EXPIRATION_CHECK_MS = 3000
-sys.exit(main())
-"""
 ONE_REPLICA = {
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.replication.factor": "1",
@@ -86,9 +78,10 @@ class Node:
             "advertised.listeners": listener,
             "controller.quorum.voters": f"1@{controller}",
             "log.dirs": str(self.data),
+            "producer.id.expiration.check.interval.ms": "3000",
         }
         overrides = [f"--override={name}={value}" for name, value in (own | ONE_REPLICA | (settings or {})).items()]
-        command = [sys.executable, "-c", START, "start", *overrides]
+        command = [sys.executable, "-m", "tinykraft.cli.main", "start", *overrides]
         with self._log.open("a") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as process:
             self.pid = process.pid
             try:

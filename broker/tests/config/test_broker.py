@@ -177,14 +177,14 @@ def test_a_bad_topic_value_is_refused_when_it_is_set() -> None:
 def test_setting_without_effect_is_reported() -> None:
     assert config().without_effect() == [], "the values of Kafka's sample file give no warning"
     broker_config = config(num_io_threads="16", num_network_threads="3", transaction_state_log_min_isr="2", num_partitions="7")
-    assert broker_config.without_effect() == ["num.io.threads=16 has no effect: one event loop does the work"]
+    assert broker_config.without_effect() == ["these settings have no effect: num.io.threads (one event loop does the work)"]
 
 
 def test_tuning_settings_of_apache_kafka_are_accepted_and_reported() -> None:
     """This lets a node start with the unchanged properties file of an Apache Kafka node."""
     broker_config = config(num_replica_fetchers="4", log_cleaner_threads="2", security_inter_broker_protocol="PLAINTEXT")
     assert broker_config.without_effect() == [
-        "these settings have no effect, as only Apache Kafka has their features: log.cleaner.threads, num.replica.fetchers"
+        "these settings have no effect: log.cleaner.threads, num.replica.fetchers (only Apache Kafka has its feature)"
     ]
 
 

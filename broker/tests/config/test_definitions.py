@@ -169,7 +169,7 @@ def test_a_bad_value_names_key_value_and_what_is_allowed(name: str, text: str, a
         ("auto.create.topics.enable", "false", False),
         ("log.cleanup.policy", " compact , delete ", ("compact", "delete")),
         ("log.cleaner.min.cleanable.ratio", "0.25", 0.25),
-        ("log.dirs", "/a, /b,", ("/a", "/b")),
+        ("log.dirs", "/a, /b", ("/a", "/b")),
         ("log.dirs", "", ()),
         ("broker.rack", " r1 ", "r1"),
     ],

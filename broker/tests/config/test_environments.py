@@ -170,7 +170,7 @@ def test_common_non_broker_settings_are_ignored_and_reported(name: str) -> None:
 def test_unsupported_tuning_setting_is_also_accepted_for_a_single_listener(name: str) -> None:
     environment = {f"KAFKA_LISTENER_NAME_{name.upper().replace('.', '_')}": "x"}
     (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
-    assert line.endswith(f"only Apache Kafka has their features: listener.name.{name}")
+    assert line.endswith(f"no effect: listener.name.{name} (only Apache Kafka has its feature)")
 
 
 @pytest.mark.parametrize(

@@ -257,4 +257,4 @@ def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:
 def test_sasl_timeouts_and_kerberos_settings_are_reported_but_accepted() -> None:
     environment = {"KAFKA_SASL_KERBEROS_SERVICE_NAME": "kafka", "KAFKA_SASL_LOGIN_CONNECT_TIMEOUT_MS": "15000"}
     (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
-    assert line.endswith("sasl.kerberos.service.name, sasl.login.connect.timeout.ms")
+    assert line.endswith("sasl.kerberos.service.name, sasl.login.connect.timeout.ms (only Apache Kafka has its feature)")

@@ -12,7 +12,6 @@ from tinykraft.config.entries import ConfigSource
 from tinykraft.log.cleaner import LogCleaner
 from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BROKER_RESOURCE
-from tinykraft.node.upkeep import PRODUCER_EXPIRATION_CHECK_MS
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -80,9 +79,9 @@ def test_lowering_max_connections_closes_the_excess_connections(machines: Machin
 def test_changed_producer_id_expiration_is_used(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     ages: list[int] = []
     monkeypatch.setattr(LogManager, "expire_producers", lambda self, expiration_ms: ages.append(expiration_ms))
-    monkeypatch.setattr("tinykraft.node.upkeep.PRODUCER_EXPIRATION_CHECK_MS", PRODUCER_EXPIRATION_CHECK_MS // 1000)
     alter(machines, "", {"producer.id.expiration.ms": "1234"})
     machines[2].stop()
+    machines[2].settings = {"producer.id.expiration.check.interval.ms": "600"}
     machines.start(2)
     machines.until(lambda: bool(ages))
     assert ages == [1234]
@@ -98,7 +97,9 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
     machines[2].stop()
     machines.start(2)
     assert {name: described(machines, 2, name)[0] for name in shown} == shown
-    assert [name for name in shown | secret if f"has no effect on this broker: {name}" not in caplog.text] == []
+    lacking = ("sasl.kerberos.min.time.before.relogin", "ssl.provider")
+    assert caplog.text.count(f"these settings have no effect: {', '.join(lacking)} (") == 2, "once for each start"
+    assert tuple(name for name in shown | secret if f"has no effect on this broker: {name}" not in caplog.text) == lacking
     assert ("did you mean log.retention.ms?" in caplog.text, "s3cret" in caplog.text) == (True, False)
     # The stored value does not change the effective configuration.
     assert machines[2].broker.config.changed_by(shown).value("ssl.client.auth") == "none"

@@ -40,7 +40,7 @@ class Parts:
         self.done["clean"] += 1
 
 
-def upkeep() -> tuple[SimulatedClock, Parts, Upkeep]:
+def upkeep(more: dict[str, str] | None = None) -> tuple[SimulatedClock, Parts, Upkeep]:
     config = BrokerConfig(
         SHIPPED
         | {
@@ -50,6 +50,7 @@ def upkeep() -> tuple[SimulatedClock, Parts, Upkeep]:
             "log.cleaner.backoff.ms": "4000",
             "producer.id.expiration.ms": "1234",
         }
+        | (more or {})
     )
     clock, parts = SimulatedClock(), Parts()
     all_parts: Any = parts
@@ -95,3 +96,10 @@ def test_retention_and_producer_expiry_wait_after_a_long_sleep(monkeypatch: pyte
     clock.run_until(2 * PRODUCER_EXPIRATION_CHECK_MS)
     assert parts.done["retention"] > 0
     assert parts.done["expire"] == 1
+
+
+def test_internal_settings_hurry_the_expiry_of_producers_and_the_first_retention() -> None:
+    clock, parts, tasks = upkeep({"producer.id.expiration.check.interval.ms": "100", "log.initial.task.delay.ms": "0"})
+    tasks.start()
+    clock.run_until(299)
+    assert parts.done == {"expire": 2, "flush": 1, "retention": 1}

@@ -14,13 +14,14 @@ from tinykraft.config.definitions import (
     BY_NAME,
     CORDONED_LOG_DIRS,
     RACK_AWARE_SELECTOR,
+    TEST_SETTINGS,
     TOPIC_ONLY,
     TOPIC_SETTINGS,
     find,
     parse_topic,
 )
 from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
-from tinykraft.config.later import base_name, can_do_without, is_tuning, later_setting
+from tinykraft.config.later import base_name, can_do_without, later_setting
 from tinykraft.config.listeners import (
     LISTENER_PREFIX,
     PROTOCOL_MAP,
@@ -33,6 +34,7 @@ from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.setting import HIDDEN, ConfigError, Setting
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED, VOTERS
 from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_unknown, misspelt_protection, suggestion
+from tinykraft.config.without_effect import accepted_at_the_start, warning
 
 if TYPE_CHECKING:
     from tinykraft_wire.client.jaas import LoginModule
@@ -137,10 +139,10 @@ class BrokerConfig:
         self.first_users: Sequence[Record] = ()
         # The host to advertise for a listener bound to all interfaces, unless this node is a static voter. Set by the CLI.
         self.host_name = "localhost"
+        self._tolerated: list[str] = []  # Warnings about values that Kafka would not start with.
         for name, text in settings.items():
             if name not in self._unsupported_given and name not in self._ignored:
-                setting = _find(name)
-                self.given[setting.name] = setting.parse_given(text)
+                self._give(_find(name), text)
         values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
         if values["queued.max.request.bytes"] <= 0:
             # In Kafka that means unlimited, but here every buffer is bounded.
@@ -159,6 +161,19 @@ class BrokerConfig:
         # Whether this node joins an existing quorum via the bootstrap servers. The CLI clears it if they resolve to this node.
         self.joins_quorum = not self.voters and self._names_another_controller()
 
+    def _give(self, setting: Setting, text: str) -> None:
+        """Parse a value for the start. What a released version started with only causes a warning."""
+        normalized = setting.normalized(text)
+        try:
+            self.given[setting.name] = setting.parse_given(normalized)
+        except ConfigError as error:
+            if setting.name not in TEST_SETTINGS:
+                raise
+            self._tolerated.append(f"{error}; it is ignored")
+            return
+        if normalized != text.strip():
+            self._tolerated.append(f"{setting.name}={text.strip()} is taken as {normalized}, but Apache Kafka would refuse it")
+
     def _take(self, values: dict[str, Any]) -> None:  # Store the values, and set the attributes declared above.
         self._values = values
         for name, value in values.items():
@@ -174,12 +189,12 @@ class BrokerConfig:
             if setting is None:
                 _warn_once(f"{name} is not a setting of a broker{suggestion(name) if suggests else ''}")
             elif setting.without_effect:
-                _warn_once(f"{name}: {setting.without_effect}")
+                continue  # `node.ignored_settings` names these in one warning.
             elif not setting.dynamic:
                 _warn_once(f"{name} is not applied, even after a restart: give it in the broker's file or variables")
             elif name not in BY_NAME and not any(is_override_of(setting.name, listener) for listener in self._protocols):
                 _warn_once(f"{name}: the listeners are {', '.join(self._protocols).lower()}")
-            elif (value := _read(setting.parse_change, text, None)) is not None:
+            elif (value := _read(setting.parse_change, setting.normalized(text), None)) is not None:
                 values[setting.name] = value
         changed = copy.copy(self)
         changed._take(values)
@@ -208,7 +223,7 @@ class BrokerConfig:
 
     def without_effect(self) -> list[str]:
         """Return warnings for given settings without effect, except for the values in Kafka's sample files (`SHIPPED`)."""
-        found = []
+        found, ignored = list(self._tolerated), accepted_at_the_start(self._unsupported_given)
         for name, value in self.given.items():
             setting = _find(name)
             if name not in BY_NAME and not any(is_override_of(name, listener) for listener in self._protocols):
@@ -218,10 +233,8 @@ class BrokerConfig:
             elif name == "replica.selector.class" and value not in ("", RACK_AWARE_SELECTOR):
                 found.append(f"{name}={value} has no effect: the only selector is {RACK_AWARE_SELECTOR}")
             elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
-                found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
-        if tuning := sorted(filter(is_tuning, self._unsupported_given)):
-            found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
-        return found + ignored_lines(self._ignored)
+                ignored[name] = setting
+        return found + warning(ignored) + ignored_lines(self._ignored)
 
     def doubtful_paths(self, *, windows: bool = False) -> list[str]:
         """Return a warning for each path that contains shell syntax. Like Kafka, this broker takes paths literally."""
@@ -530,9 +543,9 @@ class TopicConfig:
             assert name is not None
             value = broker.value(setting.name)
             if dynamic and setting.name in dynamic:
-                value = _read(setting.parse_change, dynamic[setting.name], value)
+                value = _read(setting.parse_change, setting.normalized(dynamic[setting.name]), value)
             if name in overrides:
-                value = _read(partial(parse_topic, name), overrides[name], value)
+                value = _read(partial(parse_topic, name), setting.normalized(overrides[name]), value)
             setattr(self, attribute(name), setting.render(value) if name == "cleanup.policy" else value)
 
     def check(self) -> None:

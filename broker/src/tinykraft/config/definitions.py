@@ -20,6 +20,15 @@ DAY_MS = 24 * HOUR_MS
 ONLY_TIERED = "as in Kafka, it applies only to tiered storage"
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+# Internal settings of Kafka, with which tests shorten a wait. DescribeConfigs shows them only where they are given.
+TEST_SETTINGS = {
+    setting.name: setting
+    for setting in (
+        Setting("producer.id.expiration.check.interval.ms", "int", 600_000, "Interval of checks for expired producers.", low=1),
+        Setting("log.initial.task.delay.ms", "long", 30_000, "If given, when retention and checkpoints first run.", low=0),
+        Setting("internal.metadata.delete.delay.millis", "long", 60_000, "file.delete.delay.ms of the metadata log.", low=0),
+    )
+}
 
 
 BROKER_SETTINGS = (
@@ -28,7 +37,13 @@ BROKER_SETTINGS = (
     Setting("process.roles", "list", ("broker", "controller"), "The roles of this process.", choices=("broker", "controller")),
     Setting("listeners", "list", ("PLAINTEXT://:9092", "CONTROLLER://:9093"), "Where to listen: NAME://host:port."),
     Setting("advertised.listeners", "list", (), "The addresses that clients connect to; default: listeners."),
-    Setting("listener.security.protocol.map", "list", (), "NAME:PROTOCOL, with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL."),
+    Setting(
+        "listener.security.protocol.map",
+        "list",
+        (),
+        "NAME:PROTOCOL, with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.",
+        skips_empty=True,
+    ),
     Setting("inter.broker.listener.name", "string", "", "The listener other brokers use."),
     Setting(
         "security.inter.broker.protocol",
@@ -567,6 +582,7 @@ BROKER_SETTINGS = (
         dynamic=True,
         without_effect="a broker has one log directory",
     ),
+    *TEST_SETTINGS.values(),
     *SECURITY_SETTINGS,
 )
 BY_NAME = {setting.name: setting for setting in BROKER_SETTINGS}
@@ -584,6 +600,7 @@ TOPIC_ONLY = (
             (),
             f"The replicas whose replication is throttled at the {side}.",
             wildcard_or=("[0-9]{1,10}:[0-9]{1,10}", "partition:broker"),
+            skips_empty=True,
         )
         for side in ("leader", "follower")
     ),

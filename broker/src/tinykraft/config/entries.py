@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from tinykraft.config.broker import BrokerConfig
-from tinykraft.config.definitions import BY_NAME, TOPIC_SETTINGS
+from tinykraft.config.definitions import BY_NAME, TEST_SETTINGS, TOPIC_SETTINGS
 from tinykraft.config.dynamic import definition, is_dynamic
 from tinykraft.config.groups import GROUP_SETTINGS
 from tinykraft.config.later import LATER, THROTTLES, base_name
@@ -95,7 +95,7 @@ def group_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
 def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
     """List all Kafka settings, also unsupported ones (`LATER`). Throttles and internal or unknown names appear only if set."""
     usual = {name for name in (*BY_NAME, *LATER, "broker.id") if name not in THROTTLES and definition(name).type != "internal"}
-    names = usual.union(broker.given_names, dynamic.own, dynamic.cluster)
+    names = usual.difference(TEST_SETTINGS).union(broker.given_names, dynamic.own, dynamic.cluster)
     return [_broker_entry(broker, name, dynamic) for name in sorted(names)]
 
 

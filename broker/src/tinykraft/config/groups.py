@@ -63,10 +63,14 @@ def parse_group(name: str, text: str) -> Any:
     return value
 
 
+def _parse_stored(name: str, text: str) -> Any:
+    return parse_group(name, find_group(name).normalized(text))
+
+
 def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
     """Raises ConfigError if a group may not have these settings. The wording is Kafka's, since its tools print it."""
     for name, text in own.items():
-        value = parse_group(name, text)
+        value = _parse_stored(name, text)
         if (allowed := _within_bounds(broker, name, value)) != value:
             lowest, highest = bound_names(GROUP_SETTINGS[name].name)
             side, bound = ("greater", lowest) if value < allowed else ("less", highest)
@@ -84,7 +88,7 @@ class GroupConfig:
         }
         for name, text in own.items():
             with suppress(ConfigError):
-                self.values[name] = _within_bounds(broker, name, parse_group(name, text))
+                self.values[name] = _within_bounds(broker, name, _parse_stored(name, text))
 
     def value(self, name: str) -> Any:
         """The typed value of the setting with Kafka's name, such as `share.record.lock.duration.ms`."""

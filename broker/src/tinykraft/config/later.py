@@ -52,8 +52,8 @@ telemetry.max.bytes=1048576
 """,
     "internal": """
 controller.performance.always.log.threshold.ms controller.performance.sample.period.ms group.share.persister.class.name
-internal.metadata.delete.delay.millis internal.metadata.log.segment.bytes internal.metadata.max.batch.size.in.bytes
-log.initial.task.delay.ms producer.id.expiration.check.interval.ms remote.log.index.file.cache.ttl.ms
+internal.metadata.log.segment.bytes internal.metadata.max.batch.size.in.bytes
+remote.log.index.file.cache.ttl.ms
 remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms remote.log.manager.task.retry.jitter
 server.max.startup.time.ms unstable.api.versions.enable unstable.feature.versions.enable
 """,

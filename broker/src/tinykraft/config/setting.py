@@ -1,7 +1,12 @@
-"""Defines `Setting`: the type and bounds of one setting, how its value is parsed, and the errors for invalid values."""
+"""Defines `Setting`: the type and bounds of one setting, how its value is parsed, and the errors for invalid values.
+
+Values are parsed as by Kafka's ``ConfigDef.parseType``. Files and stored metadata may also have the forms that only Python reads,
+such as 86_400_000, and pass through `Setting.normalized` first.
+"""
 
 import re
 import sys
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -11,6 +16,15 @@ _SECRET = re.compile(
 )
 HIDDEN = "[hidden]"
 _BITS = {"short": 15, "int": 31, "long": 63}  # Bits without the sign.
+_TRIMMED = "".join(map(chr, range(0x21)))  # What Java's `String.trim` removes.
+_SPACES = " \t\n\v\f\r"  # What Java's regular expressions take for white space.
+_WHOLE = re.compile(r"[+-]?(?:(?![^\0-\uffff])\d)+")  # `Long.parseLong` takes the digits of every script that fit into 16 bits.
+# The finite numbers of `Double.parseDouble`.
+_DOUBLE = re.compile(
+    r"(?:(?P<decimal>[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)"
+    r"|(?P<hex>[+-]?0x(?:[\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)p[+-]?\d+))[fd]?",
+    re.ASCII | re.IGNORECASE,
+)
 
 
 class ConfigError(Exception):
@@ -57,10 +71,11 @@ class Setting:
     when_negative: int | None = None
     # For a list that is either a lone `*` or has entries of one form: their regular expression, and the form in words.
     wildcard_or: tuple[str, str] | None = None
+    skips_empty: bool = False  # Whether a list drops empty entries. Other lists refuse them, and drop repeated ones.
 
     def parse(self, text: str) -> Any:
         """The typed value; raises ConfigError, which says what is allowed, if it is invalid."""
-        text = text.strip().lower() if self.any_case else text.strip()
+        text = text.strip(_TRIMMED).lower() if self.any_case else text.strip(_TRIMMED)
         if self.type == "password":
             return self._password(text)
         if self.type == "boolean":
@@ -77,9 +92,22 @@ class Setting:
             raise self._refusal(text, " or ".join(self.choices))
         return text
 
+    def normalized(self, text: str) -> str:
+        """Rewrite a value that only Python would read, so that `parse` gives it that meaning. Any other is only stripped."""
+        text = text.strip()
+        with suppress(ValueError):
+            if self.type in _BITS and not _WHOLE.fullmatch(text):
+                return str(int(text))
+            if self.type == "double" and not _DOUBLE.fullmatch(text):
+                return str(float(text))
+        parts = [part.strip(_SPACES) for part in text.split(",")] if self.type == "list" else []
+        if any(part != part.strip() or not (part or self.skips_empty) for part in parts):
+            return ",".join(part.strip() for part in parts if part.strip())
+        return text
+
     def parse_given(self, text: str) -> Any:
         """Parse a value that was given at the start, applying `when_negative`."""
-        is_off = self.when_negative is not None and re.fullmatch(r"-[1-9]\d*", text.strip())
+        is_off = self.when_negative is not None and re.fullmatch(r"-0*[1-9][0-9]*", text.strip(_TRIMMED))
         return self.when_negative if is_off else self.parse(text)
 
     def parse_change(self, text: str) -> Any:
@@ -90,7 +118,10 @@ class Setting:
         return value
 
     def _list(self, text: str) -> tuple[str, ...]:
-        values = tuple(part.strip() for part in text.split(",") if part.strip())
+        parts = [part.strip(_SPACES) for part in text.split(",")]
+        if text and "" in parts and not self.skips_empty:
+            raise self._refusal(text, "a list without empty entries; remove the extra comma")
+        values = tuple(filter(None, parts if self.skips_empty else dict.fromkeys(parts)))
         if self.choices and not set(values) <= set(self.choices):
             raise self._refusal(text, "a list of " + ", ".join(self.choices))
         if self.wildcard_or and values != ("*",):
@@ -109,10 +140,11 @@ class Setting:
         bits = _BITS[self.type]
         low = self.low if self.low is not None else -(2**bits)
         high = self.high if self.high is not None else 2**bits - 1
-        try:
-            value = int(text)
-        except ValueError:
-            raise self._refusal(text, f"a whole number from {low} to {high}") from None
+        value = None
+        with suppress(ValueError):  # Python limits the number of digits.
+            value = int(text) if _WHOLE.fullmatch(text) else None
+        if value is None:
+            raise self._refusal(text, f"a whole number from {low} to {high}")
         if self.choices and str(value) not in self.choices:
             raise self._refusal(text, "one of " + ", ".join(self.choices))
         if not low <= value <= high:
@@ -120,10 +152,10 @@ class Setting:
         return value
 
     def _fraction(self, text: str) -> float:
-        try:
-            value = float(text)
-        except ValueError:
-            value = -1.0  # Fails the range check below.
+        value = -1.0  # Fails the range check below.
+        if match := _DOUBLE.fullmatch(text):
+            with suppress(OverflowError):
+                value = float(match["decimal"]) if match["decimal"] else float.fromhex(match["hex"])
         if not 0 <= value <= (self.high or sys.float_info.max):
             raise self._refusal(text, f"a number from 0 to {self.high}" if self.high else "a number of 0 or more")
         return value

@@ -15,6 +15,7 @@ from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.later import LATER, is_ignored_by_kafka
 from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import HIDDEN, closest, nearest
+from tinykraft.config.without_effect import accepted_at_the_start, warning
 
 JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
 # "Protective" settings: leaving one out widens access. Key stores, passwords and super users are not, as their absence denies it.
@@ -70,11 +71,12 @@ def ignored_lines(names: Iterable[str]) -> list[str]:
 
 
 def show_ignored(names: Iterable[str]) -> None:
-    """Show `ignored_lines` as Python warnings, which pytest lists in its summary.
+    """Show `ignored_lines`, and the settings without effect, as Python warnings, which pytest lists in its summary.
 
     They bypass the warning filters, because `-W error` would otherwise refuse settings that Kafka starts with.
     """
-    for line in ignored_lines(names):
+    names = list(names)
+    for line in [*warning(accepted_at_the_start(names)), *ignored_lines(names)]:
         warnings.showwarning(UserWarning(line), UserWarning, "tinykraft", 0)
 
 

@@ -287,8 +287,8 @@ def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], co
     before = current.get(item.name)
     if before is None:
         before = setting.render(context.config.value(setting.name) if setting.name in BY_NAME else setting.default or ())
-    parts = [part for part in before.split(",") if part]
-    given = [part.strip() for part in (item.value or "").split(",") if part.strip()]
+    parts = [part for part in setting.normalized(before).split(",") if part]
+    given = (item.value or "").rstrip(",").split(",")  # As in Kafka, entries are not trimmed, and only the last may be empty.
     if append:
         parts += [part for part in given if part not in parts]
     else:

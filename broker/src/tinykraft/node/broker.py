@@ -34,6 +34,7 @@ from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.failover import Failover
 from tinykraft.node.failure_detector import FailureDetector
 from tinykraft.node.identity import identify
+from tinykraft.node.ignored_settings import IgnoredSettings
 from tinykraft.node.last_location import check_location
 from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
@@ -241,6 +242,7 @@ class Broker:
             self.peers, self.upkeep = role.peers, role.upkeep
         self.acceptor = Acceptor(config, world.clock, world.network, services, tls=self.security.tls, sasl=self.security.sasl)
         self.metadata.subscribe(self._failover.follow)
+        self.metadata.subscribe(IgnoredSettings(self.config.node_id).follow)
         self.metadata.subscribe(self._follow_settings)
         if config.is_controller:
             self.metadata.subscribe(self.controller_registration.follow)

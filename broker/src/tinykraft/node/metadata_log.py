@@ -36,4 +36,8 @@ class MetadataLogConfig:
 
     @classmethod
     def of(cls, config: BrokerConfig) -> "MetadataLogConfig":
-        return cls(segment_bytes=config.value("metadata.log.segment.bytes"), segment_ms=config.value("metadata.log.segment.ms"))
+        return cls(
+            segment_bytes=config.value("metadata.log.segment.bytes"),
+            segment_ms=config.value("metadata.log.segment.ms"),
+            file_delete_delay_ms=config.value("internal.metadata.delete.delay.millis"),
+        )

@@ -10,7 +10,7 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.node.internal_logs import MARKER_FLUSH_MS, InternalLogs
 from tinykraft.replication.manager import ReplicaManager
 
-PRODUCER_EXPIRATION_CHECK_MS = 600_000
+PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of its setting; only earlier releases use this name.
 
 
 class Upkeep:
@@ -32,10 +32,14 @@ class Upkeep:
             (lambda config: config.log_flush_offset_checkpoint_interval_ms, logs.flush_soon),
             (lambda config: config.replica_high_watermark_checkpoint_interval_ms, replicas.checkpoint_high_watermarks),
             (lambda config: config.log_retention_check_interval_ms, replicas.apply_retention),
-            (lambda config: PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(self._config.producer_id_expiration_ms)),
+            (
+                lambda config: config.value("producer.id.expiration.check.interval.ms"),
+                lambda: logs.expire_producers(self._config.producer_id_expiration_ms),
+            ),
             (lambda config: max(config.log_cleaner_backoff_ms, 1), lambda: cleaner.clean(replicas.high_watermark_of)),
         ]
         self._grace_periods = {number: GracePeriod(clock) for number in (2, 3)}  # Retention and producer expiry.
+        self._log_tasks = (logs.flush_soon, replicas.apply_retention)  # Those that log.initial.task.delay.ms applies to.
         if internal is not None:  # The coordinators' topics have their own compaction, and fsyncs of transaction markers.
             self._tasks += [
                 (lambda config: max(config.log_cleaner_backoff_ms, 1), internal.clean),
@@ -51,11 +55,12 @@ class Upkeep:
                 self._schedule(number)
 
     def start(self) -> None:
-        for number in range(len(self._tasks)):
-            self._schedule(number)
+        first_ms = self._config.given.get("log.initial.task.delay.ms")
+        for number, (_, task) in enumerate(self._tasks):
+            self._schedule(number, first_ms if task in self._log_tasks else None)
 
-    def _schedule(self, number: int) -> None:
-        interval_ms = self._tasks[number][0](self._config)
+    def _schedule(self, number: int, delay_ms: int | None = None) -> None:
+        interval_ms = self._tasks[number][0](self._config) if delay_ms is None else delay_ms
         self._timers[number] = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, lambda: self._run(number))
 
     def _run(self, number: int) -> None:

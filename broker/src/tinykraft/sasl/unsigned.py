@@ -46,7 +46,7 @@ class ValidatorOptions:
             given.get("unsecuredValidatorPrincipalClaimName", "sub"),
             given.get("unsecuredValidatorScopeClaimName", "scope"),
             tuple(scopes.split()),
-            _CLOCK_SKEW.parse(given.get(_CLOCK_SKEW.name, "0")),
+            _CLOCK_SKEW.parse(_CLOCK_SKEW.normalized(given.get(_CLOCK_SKEW.name, "0"))),
         )
 
 

@@ -7,7 +7,7 @@ disk. Its `ask(request, version)` returns the handler's response.
 from typing import Any
 
 import pytest
-from tinykraft.config.definitions import BROKER_SETTINGS, TOPIC_SETTINGS
+from tinykraft.config.definitions import BROKER_SETTINGS, TEST_SETTINGS, TOPIC_SETTINGS
 from tinykraft.config.later import LATER, THROTTLES, later_setting
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -52,10 +52,11 @@ def test_a_topic_shows_every_setting(node: Node) -> None:
 
 def test_a_broker_shows_every_setting(node: Node) -> None:
     found = entries(described(node, BROKER, "1"))
-    # As in Kafka, a throttle is shown only where it is set.
+    # As in Kafka, a throttle or an internal setting is shown only where it is set.
     # `LATER` names Kafka's settings that this broker does not support yet. They are described all the same.
     described_by_kafka = {name for name in LATER if later_setting(name).type != "internal"}
-    assert set(found) == {setting.name for setting in BROKER_SETTINGS} - set(THROTTLES) | described_by_kafka | {"broker.id"}
+    supported = {setting.name for setting in BROKER_SETTINGS} - {*THROTTLES, *TEST_SETTINGS}
+    assert set(found) == supported | described_by_kafka | {"broker.id"}
     assert (found["log.dirs"].value, found["log.dirs"].config_source, found["log.dirs"].read_only) == ("/data", STATIC, True)
     assert found["num.partitions"].value == "1"
 

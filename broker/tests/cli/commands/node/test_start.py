@@ -115,7 +115,7 @@ def test_settings_without_effect_give_a_warning(tmp_path: Path) -> None:
         assert process.stdout is not None
         assert process.stdout.readline().startswith(b"ready ")
         process.terminate()
-        assert b"num.io.threads=16 has no effect: one event loop does the work" in process.communicate(timeout=60)[1]
+        assert b"no effect: num.io.threads (one event loop does the work)" in process.communicate(timeout=60)[1]
 
 
 @pytest.mark.full
