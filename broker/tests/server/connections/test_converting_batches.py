@@ -112,15 +112,15 @@ def test_other_clients_are_served_during_recompression(node: Node) -> None:
 
 
 def test_one_converted_batch_is_in_memory_at_a_time(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    node.topic("t", compression_type="uncompressed")
+    node.topic("t", 3, compression_type="uncompressed")
     ends, convert = [], validation.convert
 
     def watched(*arguments):
-        ends.append(node.partition("t").log.log_end_offset)
+        ends.append(sum(node.partition("t", index).log.log_end_offset for index in range(3)))
         return convert(*arguments)
 
     monkeypatch.setattr(validation, "convert", watched)
-    parts = [PartitionProduceData(index=0, records=batch(TEXT[:100], codec=ZSTD)) for _ in range(3)]
+    parts = [PartitionProduceData(index=index, records=batch(TEXT[:100], codec=ZSTD)) for index in range(3)]
     asked = node.send(ProduceRequest(acks=1, timeout_ms=1000, topic_data=[TopicProduceData(name="t", partition_data=parts)]), 9)
     node.until(lambda: bool(asked.answers))
     # Each batch was appended before the next one was converted.

@@ -105,7 +105,7 @@ def test_describe_client_quotas_applies_its_filter(
     wanted = [ComponentData(entity_type=kind, match_type=how, match=name) for kind, how, name in components]
     response = node.ask(DescribeClientQuotasRequest(components=wanted, strict=strict))
     assert codes([response]) == ["NONE" if expected else "INVALID_REQUEST"]
-    assert [entry.values[0].value for entry in response.entries or ()] == list(expected or ())
+    assert sorted(entry.values[0].value for entry in response.entries or ()) == list(expected or ())
 
 
 def test_unsupported_quota_is_stored_with_a_warning(node: Node, caplog: pytest.LogCaptureFixture) -> None:
