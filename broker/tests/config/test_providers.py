@@ -3,11 +3,13 @@
 `without_effect()` returns the warnings about settings that are accepted but ignored.
 """
 
+import ntpath
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from tinykraft.cli.commands.node.start import load_config
-from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config import BrokerConfig, ConfigError, providers
 
 PROVIDERS = """
 node.id=1
@@ -88,3 +90,18 @@ def test_derived_settings_use_the_provided_value(tmp_path: Path, monkeypatch: py
 def test_a_file_that_cannot_be_read_is_named_with_the_reason(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="allowed: Is a directory"):
         load(tmp_path, "broker.rack=${dir:HERE:allowed}")
+
+
+def test_allowed_paths_understand_the_drives_and_backslashes_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(providers, "os", SimpleNamespace(path=ntpath))
+    settings = {"config.providers": "dir", "config.providers.dir.class": providers.DIRECTORY}
+    settings["config.providers.dir.param.allowed.paths"] = r"C:\allowed"
+
+    def path_read_for(value: str) -> str:
+        return providers.Providers(settings | {"broker.rack": value}, {}, lambda path: path).resolved()["broker.rack"]
+
+    assert path_read_for(r"${dir:C:\allowed\sub:rack}") == r"C:\allowed\sub\rack"
+    with pytest.raises(ConfigError, match="does not allow"):
+        path_read_for(r"${dir:C:\allowed/sub\..\..:rack}")
+    with pytest.raises(ConfigError, match="has no value"):
+        path_read_for(r"${dir:C:\allowed:..\rack}")

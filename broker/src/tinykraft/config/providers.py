@@ -4,7 +4,7 @@ Kafka's three providers are supported, and are read once at the start. Kafka lea
 is an error, because the text could become a password. Source: ``ConfigTransformer``.
 """
 
-import posixpath
+import os.path
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ from tinykraft.config.sources import PROVIDERS
 ENVIRONMENT, FILE, DIRECTORY = (
     f"org.apache.kafka.common.config.provider.{kind}ConfigProvider" for kind in ("EnvVar", "File", "Directory")
 )
-_VARIABLE = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")  # The groups are provider, optional path, and key.
+_VARIABLE = re.compile(r"\$\{([^}:]*):(?:((?:[A-Za-z]:[\\/])?[^}:]*):)?([^}]*)\}")  # Provider, optional path with drive, and key.
 
 
 @dataclass(frozen=True)
@@ -50,11 +50,11 @@ class Providers:
             return None if path else self.environment.get(key)
         if kind not in (FILE, DIRECTORY):
             raise ConfigError(f"{prefix}.class={kind} is not supported: it takes {ENVIRONMENT}, {FILE} or {DIRECTORY}")
-        path = posixpath.normpath(path)
+        path = os.path.normpath(path)
         self._check_path(f"{prefix}.param.allowed.paths", path)
         if kind == FILE:
             return parse_properties(self.read(path) or "").get(key)
-        return None if "/" in key else self.read(posixpath.join(path, key))
+        return None if os.path.basename(key) != key else self.read(os.path.join(path, key))
 
     def _check_variable(self, name: str, variable: str) -> None:
         pattern = self.settings.get(name, ".*")
@@ -66,7 +66,7 @@ class Providers:
 
     def _check_path(self, name: str, path: str) -> None:
         allowed = [
-            posixpath.normpath(directory.strip()) for directory in self.settings.get(name, "").split(",") if directory.strip()
+            os.path.normpath(directory.strip()) for directory in self.settings.get(name, "").split(",") if directory.strip()
         ]
-        if allowed and not any(f"{path}/".startswith(posixpath.join(directory, "")) for directory in allowed):
+        if allowed and not any(os.path.join(path, "").startswith(os.path.join(directory, "")) for directory in allowed):
             raise ConfigError(f"{name} does not allow the path {path}")
