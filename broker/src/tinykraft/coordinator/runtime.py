@@ -118,6 +118,11 @@ class CoordinatorRuntime(Generic[M]):
         self._journals[partition] = journal
         self._slices.add(_while_open(journal, self._load(journal, machine)))
 
+    def reload(self, partition: int) -> None:
+        """Load a led partition again, because its log was closed: its high watermark is unknown, and nothing waits for it."""
+        if partition in self._journals:
+            self.on_elected(partition, self._journals[partition].epoch)
+
     def on_resigned(self, partition: int) -> None:
         """Unload a partition, because another node leads it or this one is stopping."""
         self.machines.pop(partition, None)

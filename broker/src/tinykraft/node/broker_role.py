@@ -149,6 +149,8 @@ class BrokerRole:
         node = Node(clock, lambda: self._metadata.image, self.peers.send, services.producer_ids.next_id)
         services.transactions = TransactionCoordinator(config, topic, self._slices, node)
         services.verifier = Verifier(config, clock, self._metadata, replicas, self.peers)
+        # The share coordinator's log is not compacted, so only a follower's is ever taken offline.
+        replicas.on_offline = {CONSUMER_OFFSETS: services.groups.runtime.reload, topic.name: services.transactions.runtime.reload}
 
     def _make_persister(self) -> "StatePersister":
         from tinykraft.node.share_state import make_persister  # noqa: PLC0415 - most clusters have no share groups

@@ -89,7 +89,8 @@ class ReplicaManager:
         # Read-only here: `LocalPartitions` keeps both up to date.
         self.partitions = self._local.partitions
         self.topic_configs = self._local.topic_configs
-        logs.on_unreadable, logs.on_torn = self._hand_over, self._local.take_offline  # Torn: a change of files stopped halfway.
+        logs.on_unreadable, logs.on_torn = self._hand_over, self._take_offline  # Torn: a change of files stopped halfway.
+        self.on_offline: dict[str, Callable[[int], None]] = {}  # By topic; called with the index of a partition that was torn.
         logs.on_full = self._relieve_full_disk
         self._lag_timer: Timer | None = None
 
@@ -332,6 +333,11 @@ class ReplicaManager:
                 if isr is not None:
                     self._isr_updates.propose(partition, isr)
         self._schedule_lag_check()
+
+    def _take_offline(self, key: Key) -> None:
+        self._local.take_offline(key)
+        if key[0] in self.on_offline:
+            self.on_offline[key[0]](key[1])
 
     def _hand_over(self, key: Key) -> None:
         """Give up leadership because this disk fails to read. If the ISR has no other member, keep serving what is readable."""
