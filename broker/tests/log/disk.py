@@ -89,6 +89,7 @@ class Disk:
         file = self.storage.open(f"{DIRECTORY}/{name}")
         file.truncate(0)
         file.append([data])
+        file.close()
 
     def read(self, name: str) -> bytes:
         return self.storage.read(f"{DIRECTORY}/{name}")

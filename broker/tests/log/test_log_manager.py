@@ -20,7 +20,6 @@ from tinykraft.log.checkpoints import encode_offsets
 from tinykraft.log.failure import NameCollision, is_of_directory
 from tinykraft.log.log_manager import CLEAN_SHUTDOWN, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS
 from tinykraft.log.properties import DirectoryError
-from tinykraft.storage import simulated
 from tinykraft_wire.protocol.errors import KafkaError
 
 from .directory import META, ONE, ROOT, TWO, Node, create
@@ -180,8 +179,7 @@ def tear_topic_id(node: Node, content: bytes | None) -> None:
     if content is None:
         node.storage.remove(path)
     else:
-        node.storage.open(path).truncate(0)
-        node.storage.open(path).append([content])
+        node.storage.write_atomically(path, content)
 
 
 TORN_IDS = pytest.mark.parametrize("content", [b"", b"version: 0\ntopic_id: AAAA", b"\xff\0", None])
@@ -216,7 +214,7 @@ def test_metadata_log_is_kept_despite_a_torn_topic_id() -> None:
     logs = node.start()
     append(create(logs, METADATA_TOPIC), 3)
     logs.close(clean=False)
-    node.storage.open(f"{ROOT}/{METADATA_TOPIC}-0/partition.metadata").truncate(0)
+    node.storage.write_atomically(f"{ROOT}/{METADATA_TOPIC}-0/partition.metadata", b"")
     assert len(records(create(node.start(), METADATA_TOPIC))) == 3
     assert node.partitions() == [f"{METADATA_TOPIC}-0"]
 
@@ -296,7 +294,7 @@ def test_checkpoints_of_a_directory_that_is_not_there_are_forgotten() -> None:
     logs = node.start()
     logs.close(clean=False)
     for name in (LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS):
-        node.storage.open(f"{ROOT}/{name}").append([encode_offsets({("t", 0): 4})])
+        node.storage.write_atomically(f"{ROOT}/{name}", encode_offsets({("t", 0): 4}))
     logs = node.start()
     log = create(logs)
     append(log, 6)
@@ -506,10 +504,9 @@ def test_topics_may_differ_only_in_case() -> None:
     assert node.partitions() == ["T-0", "t-0"]
 
 
-def test_on_a_case_insensitive_disk_a_colliding_topic_does_not_touch_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    split = simulated._split  # Lower-casing all paths makes the simulated disk case-insensitive.
-    monkeypatch.setattr(simulated, "_split", lambda path: split(path.lower()))
+def test_on_a_case_insensitive_disk_a_colliding_topic_does_not_touch_the_other() -> None:
     node = Node()
+    node.storage.ignores_case = True
     logs = node.start()
     append(create(logs, "orders"), 3)
     with pytest.raises(NameCollision, match="differs only in case") as refusal:

@@ -300,6 +300,7 @@ def test_damaged_indexes_are_rebuilt(damage: Callable[[Disk, str], None], suffix
     fill(log)
     clean_stop(disk, log)
     before, indexes = summary(log), index_entries(log)
+    log.close(clean=False)  # Reading has opened its files again.
     names = [name for name in disk.names() if name.endswith(suffix)]
     for name in (names[1], names[-1]):
         damage(disk, name)

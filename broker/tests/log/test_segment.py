@@ -396,7 +396,7 @@ def test_deleting_a_segment_renames_all_its_files() -> None:
     disk = Disk()
     segment, _ = filled(disk)
     segment.seal()
-    disk.storage.open(f"{DIRECTORY}/{0:020d}.txnindex")
+    disk.storage.open(f"{DIRECTORY}/{0:020d}.txnindex").close()
     moved = segment.rename(DELETED)
     assert sorted(moved) == sorted(f"{DIRECTORY}/{name}" for name in disk.names())
     assert {name.split(".", 1)[1] for name in disk.names()} == {

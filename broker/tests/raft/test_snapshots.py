@@ -138,3 +138,11 @@ def test_two_concurrent_writers_of_one_snapshot_do_not_interfere() -> None:
     voter.settle()
     assert (results, list(store.values(SNAPSHOT)), store.ids) == ([None, None], [[b"a", b"b"]], [SNAPSHOT])
     assert not [name for name in voter.storage.list_directory(DIRECTORY) if name.endswith(".part")]
+
+
+def test_a_held_snapshot_is_forgotten_now_and_found_again_by_the_next_start() -> None:
+    voter = Voter()
+    store = written(voter, [[b"a"]])
+    voter.storage.hold_files([store.path(SNAPSHOT)])
+    store.remove(SNAPSHOT)
+    assert (store.ids, SnapshotStore(voter.storage, DIRECTORY).ids) == ([], [SNAPSHOT])

@@ -49,6 +49,7 @@ def test_internal_topics_new_replicas_and_copies_of_unknown_age_are_always_refet
     added, unreadable = copy_with_one_record(), copy_with_one_record()
     added.image = replace(added.image, adding=(1,))  # a reassignment is adding this replica
     # Without its segment file, the age of the copy cannot be read.
+    unreadable.log.active.log.close()
     unreadable.log.active.log.storage.remove(unreadable.log.active.log.path)
     for partition in (copy_with_one_record("__consumer_offsets"), added, unreadable):
         assert may_have_missed_tombstones(partition, GAP, WALL_START_MS)

@@ -123,16 +123,18 @@ def test_a_small_file_is_replaced_as_a_whole(implementation: Implementation) -> 
     assert implementation.storage.list_directory(implementation.root) == ["checkpoint"]
 
 
-def test_an_open_file_outlives_its_name(implementation: Implementation) -> None:
-    """A reader of a deleted or renamed segment goes on reading."""
-    file = implementation.storage.open(implementation.path("log"))
+def test_a_closed_file_can_replace_another_and_be_removed_during_its_fsync(implementation: Implementation) -> None:
+    storage, results = implementation.storage, []
+    storage.write_atomically(implementation.path("log.deleted"), b"old")
+    file = storage.open(implementation.path("log"))
     file.append([b"data"])
-    implementation.storage.rename(implementation.path("log"), implementation.path("log.deleted"))
-    assert file.pread(4, 0) == b"data"
-    implementation.storage.remove(implementation.path("log.deleted"))
-    assert file.pread(4, 0) == b"data"
+    storage.fsync_soon([file], results.append)
     file.close()
-    assert implementation.storage.list_directory(implementation.root) == []
+    storage.rename(implementation.path("log"), implementation.path("log.deleted"))
+    assert storage.read(implementation.path("log.deleted")) == b"data"
+    storage.remove(implementation.path("log.deleted"))
+    implementation.run_one()
+    assert (results, storage.list_directory(implementation.root)) == ([None], [])
 
 
 def test_directories_are_created_listed_renamed_and_removed(implementation: Implementation) -> None:

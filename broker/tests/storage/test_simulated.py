@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
-from tinykraft.storage.port import File, Lane, ReadError
-from tinykraft.storage.simulated import FSYNC_DELAY_MS, NodeDied, SimulatedStorage
+from tinykraft.storage.port import File, InUseError, Lane, ReadError
+from tinykraft.storage.simulated import FSYNC_DELAY_MS, STILL_OPEN, NodeDied, SimulatedStorage
 
 SEEDS = range(200)
 
@@ -78,6 +78,7 @@ def test_rename_is_atomic_in_a_power_cut() -> None:
             file = storage.open(f"/d/{name}")
             file.append([data])
             file.fsync()
+            file.close()
         storage.fsync_directory("/d")
         storage.rename("/d/new", "/d/old")
 
@@ -202,6 +203,7 @@ def test_full_disk_rejects_writes_until_space_is_freed() -> None:
     storage.write_atomically("/d/checkpoint", b"y" * 5)
     assert storage.space("/d")[1] == 3
     storage.remove("/d/checkpoint")
+    file.close()
     storage.remove_tree("/d")
     storage.make_directory("/d")
     assert storage.space("/d")[1] == 10
@@ -280,6 +282,7 @@ def work(storage: SimulatedStorage) -> None:
     storage.fsync_soon([file], lambda error: None, ["/d"])
     storage.write_atomically("/d/checkpoint", b"old")
     storage.write_atomically("/d/checkpoint", b"new", durable=False)
+    file.close()
     storage.rename("/d/log", "/d/log.deleted")
     storage.remove("/d/log.deleted")
     storage.remove_tree("/d/sub")
@@ -482,3 +485,68 @@ def test_on_exhausted_may_free_a_descriptor() -> None:
     storage.on_exhausted = close_one
     storage.open("/d/new")
     assert len(files) == 2
+
+
+# What Windows refuses while /d/sub/log is open.
+REFUSED: dict[str, Callable[[SimulatedStorage], None]] = {
+    "remove": lambda storage: storage.remove("/d/sub/log"),
+    "rename": lambda storage: storage.rename("/d/sub/log", "/d/sub/new"),
+    "rename over it": lambda storage: storage.rename("/d/sub/other", "/d/sub/log"),
+    "write over it": lambda storage: storage.write_atomically("/d/sub/log", b"new"),
+    "rename a directory above it": lambda storage: storage.rename("/d", "/e"),
+    "remove a directory above it": lambda storage: storage.remove_tree("/d"),
+}
+
+
+@pytest.mark.parametrize("holder", ["file", "lock", "scanner"])
+@pytest.mark.parametrize("change", REFUSED.values(), ids=REFUSED)
+def test_an_open_file_keeps_its_name_until_it_is_closed(change: Callable[[SimulatedStorage], None], holder: str) -> None:
+    _, storage = disk()
+    storage.make_directory("/d/sub")
+    for name in ("log", "other"):
+        storage.write_atomically(f"/d/sub/{name}", name.encode())
+    before = storage.files()
+    if holder == "scanner":
+        storage.hold_files(["/d/sub/log"])
+    close = {
+        "file": lambda: storage.open("/d/sub/log").close,
+        "lock": lambda: storage.lock("/d/sub/log").release,
+        "scanner": lambda: lambda: storage.hold_files(()),
+    }[holder]()
+    with pytest.raises(PermissionError) as refusal:
+        change(storage)
+    # The node's own open file is a bug, which must not pass as a refusal that callers survive.
+    assert isinstance(refusal.value, InUseError) == (holder == "scanner") == (not storage.occurred[STILL_OPEN])
+    assert storage.files() == before
+    close()
+    change(storage)
+    assert storage.files() != before
+
+
+def test_a_crash_closes_the_files_of_the_node_but_not_those_of_a_scanner() -> None:
+    clock, storage = disk()
+    stale = storage.open("/d/own")
+    storage.open("/d/held")
+    storage.hold_files(["/d/held"])
+    storage.crash(random.Random(0))
+    stale.close()
+    results: list[OSError | None] = []
+    storage.remove_soon(["/d/held", "/d/own"], results.append)
+    clock.run_until(1)
+    assert ([type(error) for error in results], storage.list_directory("/d")) == ([InUseError], ["held"])
+
+
+def test_a_rename_does_not_replace_a_directory() -> None:
+    _, storage = disk()
+    storage.make_directory("/e")
+    with pytest.raises(PermissionError, match="cannot replace a directory"):
+        storage.rename("/d", "/e")
+
+
+def test_a_disk_that_ignores_case_keeps_the_first_spelling() -> None:
+    _, storage = disk()
+    storage.ignores_case = True
+    storage.make_directory("/D/Sub")
+    storage.write_atomically("/d/sub/Log", b"old")
+    storage.write_atomically("/d/SUB/log", b"new")
+    assert storage.files() == {"/d/Sub/Log": b"new"}

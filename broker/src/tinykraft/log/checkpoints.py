@@ -8,7 +8,7 @@ without leader epochs all batch headers are read. This corresponds to Kafka's ``
 from collections.abc import Callable
 
 from tinykraft.log.failure import is_of_directory
-from tinykraft.storage.port import ReadError, Storage
+from tinykraft.storage.port import InUseError, ReadError, Storage
 from tinykraft.storage.replacing import TEMPORARY, replace_soon
 
 VERSION = "0"
@@ -59,6 +59,7 @@ class CheckpointWriter:
         self._wanted: dict[str, bool] = {}
         self._next: dict[str, bytes] = {}
         self._stored: dict[str, bytes] = {}  # By path: the content of the last write, if that has succeeded.
+        self.in_use: set[str] = set()  # The paths whose last background write was refused because the file is held.
 
     def has_stored(self, path: str, data: bytes) -> bool:
         """Return whether the file is known to have this content, with no other on its way."""
@@ -80,6 +81,7 @@ class CheckpointWriter:
 
     def _begin(self, path: str) -> None:
         self._wanted[path] = True
+        self.in_use.discard(path)
         temporary, data = f"{path}.soon{TEMPORARY}", self._next.pop(path)
         replace_soon(
             self._storage,
@@ -101,5 +103,7 @@ class CheckpointWriter:
             self._begin(path)
 
     def _fail(self, path: str, error: OSError) -> None:
-        if is_of_directory(error):  # The whole log directory has failed. Lesser errors, such as a full disk, are ignored.
+        if isinstance(error, InUseError):
+            self.in_use.add(path)
+        elif is_of_directory(error):  # The whole log directory has failed. Lesser errors, such as a full disk, are ignored.
             self._on_failure(path, error)

@@ -11,6 +11,7 @@ transaction stays in the index as long as one of its batches remains.
 Kafka's ``LogCleanerManager.cleanableOffsets`` and ``Cleaner.cleanSegments``.
 """
 
+import contextlib
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import partial
@@ -28,7 +29,7 @@ from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP
 from tinykraft.log.segment import Segment
-from tinykraft.storage.port import File, FsyncError, OnDone
+from tinykraft.storage.port import File, FsyncError, InUseError, OnDone
 
 WINDOW_BYTES = 1 << 20  # How much of a segment is read at a time, unless a batch is larger.
 # The most segments that are merged into one, since they are all swapped in a single turn of the event loop.
@@ -107,7 +108,6 @@ class Cleaning:
         # The segments that the log should begin with, and its count of truncations, to detect changes by others.
         self._segments = [segment for segment in log.segments[:-1] if segment.base_offset < part.end_offset]
         self._cuts = log.durability.cuts
-        self._cleaned: Segment | None = None  # The segment that is being written.
         self.steps = self._clean()
 
     @property
@@ -119,14 +119,17 @@ class Cleaning:
 
     def discard(self) -> None:
         """Delete the unfinished segment. If the log is closed, its path may be reused, so the next start deletes the files."""
-        if self._cleaned is not None and not self.log.durability.closed:
-            self._cleaned.remove()
-        elif self._cleaned is not None:
-            self._cleaned.close()
-        self._cleaned = None
+        with contextlib.suppress(InUseError):  # The next round deletes it before it writes.
+            self._remove_unfinished()
+
+    def _remove_unfinished(self) -> None:
+        if self.log.cleaned is not None and not self.log.durability.closed:
+            self.log.cleaned.remove()
+        self.log.cleaned = None
 
     def _clean(self) -> DiskSteps:
         """Yield the steps of the round. It begins by noting each producer's last batch, which must stay in the log."""
+        self._remove_unfinished()
         log, config = self.log, self.log.config
         newest = NewestOffsets(self._part.start_offset)
         last_offsets: dict[int, int] = {}
@@ -188,7 +191,7 @@ class Cleaning:
     def _rewrite(self, due: deque[Segment], compaction: Compaction) -> DiskSteps:
         """Merge what remains of the next segments in `due` into one new segment, fsync it, and swap it in."""
         config, directory, base_offset = self.log.config, self.log.directory, due[0].base_offset
-        cleaned = self._cleaned = Segment(
+        cleaned = self.log.cleaned = Segment(
             self._files,
             directory,
             base_offset,
@@ -214,7 +217,7 @@ class Cleaning:
         if cleaned.aborted is not None:
             cleaned.aborted.durable_changes = cleaned.aborted.changes
         # From here on these files may be the only copy, so `discard` must not delete them.
-        self._cleaned = None
+        self.log.cleaned = None
         self.log.replace(group, cleaned)
         first = self._segments.index(group[0])
         self._segments[first : first + len(group)] = [cleaned]

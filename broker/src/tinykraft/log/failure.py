@@ -3,15 +3,15 @@
 After a failed fsync the kernel may have dropped the dirty pages, so no data in the directory is known to be durable. The node is
 notified once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
 
-Three kinds of errors fail only the one operation: a lack of space or of file descriptors, which may be temporary; a `ReadError`
-(docs/adr/0017); and a `NameCollision`. An fsync that fails for lack of space still fails the directory.
+Four kinds of errors fail only the one operation: a lack of space or of file descriptors, which may be temporary; a `ReadError`
+(docs/adr/0017); a `NameCollision`; and an `InUseError`. An fsync that fails for lack of space still fails the directory.
 """
 
 import contextlib
 import errno
 from collections.abc import Iterator
 
-from tinykraft.storage.port import FsyncError, ReadError
+from tinykraft.storage.port import FsyncError, InUseError, ReadError
 
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 # The disk, a quota or a file is full, or the process or the machine has run out of file descriptors.
@@ -24,7 +24,8 @@ class NameCollision(OSError):
 
 def is_of_directory(error: OSError) -> bool:
     """Return whether the error means that the whole log directory has failed, rather than one operation."""
-    return isinstance(error, FsyncError) or (error.errno not in LACKING and not isinstance(error, ReadError | NameCollision))
+    is_local = error.errno in LACKING or isinstance(error, ReadError | NameCollision | InUseError)
+    return isinstance(error, FsyncError) or not is_local
 
 
 @contextlib.contextmanager

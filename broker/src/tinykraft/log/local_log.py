@@ -61,6 +61,7 @@ class LocalLog:
     before_append: Callable[[], None] | None = None
     roll_bytes: int | None = None  # If set and below segment.bytes, segments are rolled at this size.
     reserve: DiskReserve | None = None  # The reserve of the node's disk, if it has one.
+    cleaned: Segment | None = None  # The segment that compaction is writing, or has failed to delete.
     # Whether a new start offset of a compacted log is waiting for an fsync.
     _start_awaits_fsync = False
 
@@ -122,6 +123,7 @@ class LocalLog:
         )
         self.on_rolled: Callable[[], None] = lambda: None  # Called when a rolled segment has become durable.
         self._segments_removed = 0
+        self._deleted: set[Segment] = set()  # Segments that await their deletion; responses may have their files open.
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
 
     def configure(self, config: LogConfig) -> None:
@@ -297,10 +299,13 @@ class LocalLog:
         """Rename a segment's files now, but delete them after file.delete.delay.ms, since responses may still read them."""
         self.durability.dropped(segment)
         paths = self._rename_as_deleted(segment)
+        self._deleted.add(segment)
 
         def remove() -> None:
+            self._deleted.remove(segment)
             segment.close()
-            self._storage.remove_soon(paths, self.removed)
+            if not self.durability.closed:  # Otherwise the paths may be another log's, and the files are gone or leftovers.
+                self._storage.remove_soon(paths, self.removed)
 
         self.call_later(self.config.file_delete_delay_ms, remove)
 
@@ -321,6 +326,7 @@ class LocalLog:
         After a crash at any point, recovery finds either all the old segments or the new one (`recovery.finish_exchange`).
         """
         first = self.segments.index(old[0])
+        new.close()  # After a failure, recovery must be able to rename or delete its files.
         try:
             # Drop every earlier producer snapshot: it may list an open transaction whose marker compaction has removed.
             drop_snapshots_before(self._storage, self.directory, self.segments[first + len(old)].base_offset)
@@ -366,13 +372,13 @@ class LocalLog:
     def _drop_first_segments(self) -> bool:
         """Delete one step's worth of the segments before the log start offset. Return whether more remain."""
         due = self._retention.count_before(self.log_start_offset)
+        self._reader.forget()
         for segment in self.segments[: min(due, SEGMENTS_PER_STEP)]:
             self.remove_later(segment)
             drop_snapshot(self._storage, self.directory, segment.base_offset)
             del self.segments[0]
         if due <= SEGMENTS_PER_STEP:
             drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
-        self._reader.forget()
         return due > SEGMENTS_PER_STEP
 
     def _drop_remaining_segments(self) -> Iterator[None]:
@@ -559,5 +565,5 @@ class LocalLog:
                 self._storage.fsync_all(self.write_out())
         finally:
             self._producers.close()
-            for segment in self.segments:
+            for segment in [*self.segments, *self._deleted, *filter(None, [self.cleaned])]:
                 segment.close()

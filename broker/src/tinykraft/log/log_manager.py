@@ -12,11 +12,13 @@ short step, and `Slices` runs them in the background on the event loop.
 """
 
 import contextlib
+import errno
 import json
 import logging
 import posixpath
 import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from pathlib import PurePath
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
@@ -41,7 +43,7 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.log.recovery import Loaded, LogLoader
-from tinykraft.storage.port import Lane, Lock, ReadError, Storage
+from tinykraft.storage.port import InUseError, Lane, Lock, ReadError, Storage
 
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 RECOVERY_POINTS = "recovery-point-offset-checkpoint"
@@ -55,6 +57,7 @@ INTERNAL_PREFIX = "__"  # The names of the coordinators' topics and of the metad
 NO_BROKER_EPOCH = -1
 Key = tuple[str, int]  # A topic and a partition index.
 REFUSAL_SAID_EVERY_MS = 10_000  # The same non-fatal disk error is logged at most this often.
+DELETE_AGAIN_MS = 5000  # How soon a deletion is retried that was refused because a file is held.
 # The limit on open files of the metadata log: enough for its newest segment, and for what a lagging follower reads.
 METADATA_FILES_MAX = 12
 # How many logs one step of background work visits, and how many one step loads at startup.
@@ -106,6 +109,7 @@ class LogManager:
         self.on_full: Callable[[], None] = lambda: None
         # The deletions that wait for file.delete.delay.ms.
         self._delayed_deletions: dict[Callable[[], None], Timer] = {}
+        self._undeleted: set[Key] = set()  # Deleted partitions whose directories could not be renamed yet.
         # Partitions that were reopened since the start. The previous clean shutdown no longer vouches for them.
         self._reopened: set[Key] = set()
         # Partitions that failed to open or are not fully open yet. While there are any, no shutdown counts as clean.
@@ -125,7 +129,7 @@ class LogManager:
         """Create the directory if needed, lock it, and read meta.properties. Raises DirectoryError if another process has it."""
         if not self._storage.exists(self.directory):
             self._storage.make_directory(self.directory)
-            self._storage.fsync_directory(posixpath.dirname(self.directory.rstrip("/")) or ".")
+            self._storage.fsync_directory(str(PurePath(self.directory).parent))
         try:
             self._lock = self._storage.lock(self._path(".lock"))
         except BlockingIOError as error:
@@ -157,7 +161,8 @@ class LogManager:
         self.high_watermarks = read_offsets(self._storage, self._path(HIGH_WATERMARKS))
         for name in self._storage.list_directory(self.directory):
             if name.endswith(DELETE_DIRECTORY):
-                self._storage.remove_tree(self._path(name))
+                with contextlib.suppress(InUseError):  # The next start tries again.
+                    self._storage.remove_tree(self._path(name))
 
     def _epoch_in_marker(self) -> int:
         try:
@@ -213,6 +218,7 @@ class LogManager:
             with self.reserve.lend(is_essential=topic == METADATA_TOPIC):
                 return self._open_log(key, topic_id, config)
         except OSError as error:
+            self.files.close_below(self._path(f"{topic}-{partition}"))
             self.reserve.refused(error)
             raise
 
@@ -220,6 +226,8 @@ class LogManager:
         topic, partition = key
         directory = self._path(f"{topic}-{partition}")
         self.topic_ids[key] = topic_id
+        if key in self._undeleted:
+            raise InUseError(errno.EACCES, "another program holds a file of the deleted partition with this name", directory)
         if self._storage.exists(directory):
             self._unopened.add(key)
         loaded = self._take_preloaded(key, topic_id)
@@ -284,6 +292,7 @@ class LogManager:
                     self._unopened.add(key)
                     self._preloaded[key] = topic_id, (yield from loader.load_in_steps())
             except OSError as error:
+                self.files.close_below(directory)
                 self._preloaded[key] = topic_id, error
                 if is_of_directory(error):
                     return
@@ -386,10 +395,11 @@ class LogManager:
         """
         for name in self._storage.list_directory(self.directory):
             key = partition_in_name(name)
-            if key is None or key in self.logs or key in known:
+            if key is None or key in self.logs or key in known or key in self._undeleted:
                 continue
             if self._storage.exists(posixpath.join(self._path(name), PARTITION_METADATA)):
-                self._set_aside(key)
+                with contextlib.suppress(InUseError):  # The next start tries again, or `_claim` if the name is needed.
+                    self._set_aside(key)
         for key in [*self._recovery_points, *self._log_starts]:
             if key not in self.logs and key not in known:
                 self._forget_offsets(key)
@@ -427,7 +437,7 @@ class LogManager:
     def delete(self, topic: str, partition: int, delay_ms: int) -> None:
         """Rename a partition's directory to `…-delete` now, so that a restart sees it as deleted, and remove it after `delay_ms`.
 
-        This also works for a partition that failed to open.
+        This also works for a partition that failed to open. While another program holds one of its files, it is retried.
         """
         key = (topic, partition)
         directory = self._path(f"{topic}-{partition}")
@@ -438,8 +448,14 @@ class LogManager:
             closed.close(clean=False)
             # The setter frees the old state in time slices.
             closed.producers = ProducerState()
-        elif not self._storage.exists(directory) or self._collides_by_case(key):
+        elif key in self._undeleted or not self._storage.exists(directory) or self._collides_by_case(key):
             return
+        self._forget_offsets(key)
+        self._delete_directory(key, topic_id, delay_ms)
+
+    def _delete_directory(self, key: Key, topic_id: uuid.UUID, delay_ms: int) -> None:
+        directory = self._path(f"{key[0]}-{key[1]}")
+        self._undeleted.discard(key)
         target = self._unused_path(key, topic_id, DELETE_DIRECTORY)
 
         def removed(error: OSError | None) -> None:
@@ -450,11 +466,14 @@ class LogManager:
             # The longer name may need another block of the directory.
             with self.reserve.lend():
                 self._storage.rename(directory, target)
+        except InUseError as error:
+            log.warning("failed to delete %s, will retry: %s", directory, error)
+            self._undeleted.add(key)
+            self._delete_later(DELETE_AGAIN_MS, lambda: self._delete_directory(key, topic_id, delay_ms))
         except OSError as error:
             self.fail(LogDirFailure(directory, error))
-            return
-        self._forget_offsets(key)
-        self._delete_later(delay_ms, lambda: self._storage.remove_soon([target], removed))
+        else:
+            self._delete_later(delay_ms, lambda: self._storage.remove_soon([target], removed))
 
     def _forget_offsets(self, key: Key) -> None:
         """Drop a partition's checkpoint entries, so that a new topic with the same name cannot inherit them."""
@@ -533,7 +552,7 @@ class LogManager:
     def flush_soon(self) -> None:
         """Fsync every log that has changed, then write the recovery points. This is called every flush interval."""
         waiting = [partition for partition in self.logs.values() if partition.needs_flush]
-        if not waiting and self._checkpointed()[LOG_STARTS] != self._noted_starts:
+        if not waiting and (self._checkpoints.in_use or self._checkpointed()[LOG_STARTS] != self._noted_starts):
             self.write_recovery_points()
         left = len(waiting)
 
@@ -626,8 +645,8 @@ class LogManager:
 
     def _write_marker(self, broker_epoch: int) -> None:
         self._write_checkpoints(self.high_watermarks)
-        if self._unopened:
-            log.error("%s gets no clean shutdown file: %d partitions failed to open", self.directory, len(self._unopened))
+        if unsound := self._unopened | self._undeleted:
+            log.error("%s gets no clean shutdown file: %d partitions failed to open or be deleted", self.directory, len(unsound))
             return
         marker = json.dumps({"version": 0, "brokerEpoch": broker_epoch}, separators=(",", ":"))
         self._storage.write_atomically(self._path(CLEAN_SHUTDOWN), marker.encode())

@@ -106,6 +106,11 @@ class OpenFiles:
             self._open[oldest] = None
         return False
 
+    def close_below(self, directory: str) -> None:
+        """Close what a log that failed to load has left open, so that its files can be removed or renamed."""
+        for file in [file for file in self._open if file.path.startswith(f"{directory}/")]:
+            file.close()
+
     def remove(self, file: "LogFile") -> None:
         self._open.pop(file, None)
 

@@ -17,7 +17,7 @@ from tinykraft.log.file_names import SNAPSHOT, offset_in_name, segment_path
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.scan import BATCHES_PER_STEP, scan_headers
 from tinykraft.log.segment import Segment
-from tinykraft.storage.port import Storage
+from tinykraft.storage.port import InUseError, Storage
 
 # How many offsets before a producer snapshot are searched for the producers' earlier batches.
 RECALLED_OFFSETS = 500
@@ -30,7 +30,8 @@ def write_snapshot(storage: Storage, directory: str, offset: int, state: Produce
 def drop_snapshot(storage: Storage, directory: str, offset: int) -> None:
     path = segment_path(directory, offset, SNAPSHOT)
     if storage.exists(path):
-        storage.remove(path)
+        with contextlib.suppress(InUseError):  # Its segment is gone, so the next start deletes it.
+            storage.remove(path)
 
 
 def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -> None:

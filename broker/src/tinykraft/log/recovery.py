@@ -26,6 +26,7 @@ from tinykraft.log.failure import is_of_directory, unless_disk_is_full
 from tinykraft.log.file_names import (
     ABORTED_CHECKPOINT,
     CLEANED,
+    DELETED,
     INDEX_SUFFIXES,
     LEADER_EPOCHS,
     LEFTOVER_SUFFIXES,
@@ -41,6 +42,7 @@ from tinykraft.log.producer_recovery import load_producers_in_steps, rebuild_abo
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.scan import BATCHES_PER_STEP, scan_headers
 from tinykraft.log.segment import Segment
+from tinykraft.storage.port import InUseError
 
 log = logging.getLogger("tinykraft.log")
 SEGMENTS_PER_STEP = 10
@@ -220,7 +222,8 @@ class LogLoader:
         for name in found:
             if name.endswith(LEFTOVER_SUFFIXES) or not _indexed_offsets(name) <= logs:
                 # If the log is being reopened, a worker thread may be deleting the same files.
-                with contextlib.suppress(FileNotFoundError):
+                # A held `.deleted` file does no harm, but any other would be mistaken for part of a later segment or swap.
+                with contextlib.suppress(FileNotFoundError, *([InUseError] if name.endswith(DELETED) else [])):
                     self._storage.remove(f"{self._directory}/{name}")
             else:
                 kept.append(name)

@@ -394,19 +394,16 @@ class Segment:
     def rename(self, suffix: str) -> list[str]:
         """Rename the files to end with `suffix`, and return their new paths. Only files without a suffix belong to the log."""
         storage = self._files.storage
-        aborted = self._path(TXN_INDEX)
-        self._suffix = suffix
+        stem = segment_path(self._directory, self.base_offset, "")
+        aborted = self.aborted.file if self.aborted is not None else LogFile(self._files, self._path(TXN_INDEX), exists=False)
+        files = {LOG: self.log, OFFSET_INDEX: self.offset_index.file, TIME_INDEX: self.time_index.file, TXN_INDEX: aborted}
         moved = []
-        for file, kind in ((self.log, LOG), (self.offset_index.file, OFFSET_INDEX), (self.time_index.file, TIME_INDEX)):
+        # Each file knows its own path, so the segment stays readable after a refusal, and can be renamed again.
+        for kind, file in files.items():
             if storage.exists(file.path):
-                file.move(self._path(kind))
+                file.move(stem + kind + suffix)
                 moved.append(file.path)
-        if self.aborted is not None:
-            self.aborted.file.close()
-            self.aborted.file.path = self._path(TXN_INDEX)
-        if storage.exists(aborted):
-            storage.rename(aborted, self._path(TXN_INDEX))
-            moved.append(self._path(TXN_INDEX))
+        self._suffix, aborted.path = suffix, stem + TXN_INDEX + suffix
         return moved
 
     def remove(self) -> None:

@@ -24,7 +24,7 @@ from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft.log.properties import DirectoryError
 from tinykraft.raft.messages import EpochEnd
-from tinykraft.storage.port import Buffer, File, Lane, Storage
+from tinykraft.storage.port import Buffer, File, InUseError, Lane, Storage
 from tinykraft.storage.replacing import put_in_place
 
 SUFFIX = ".checkpoint"
@@ -100,7 +100,8 @@ class SnapshotStore:
 
     def remove(self, snapshot: EpochEnd) -> None:
         self.ids.remove(snapshot)
-        self._storage.remove(self.path(snapshot))
+        with contextlib.suppress(InUseError):  # The next start finds it again, as after a power cut.
+            self._storage.remove(self.path(snapshot))
 
     def read(self, snapshot: EpochEnd, position: int, max_bytes: int) -> bytes:
         file = self._storage.open(self.path(snapshot))

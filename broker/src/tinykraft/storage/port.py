@@ -1,7 +1,10 @@
 """Defines the storage interface: the operations on files and directories that the log needs, with explicit durability.
 
 `append` returns after write(2), so its bytes survive a crash of the process but not of the machine. Only `fsync`, `fsync_soon`
-and `write_atomically` make bytes durable. Paths are absolute strings.
+and `write_atomically` make bytes durable. Paths are absolute strings, to which callers add names with "/".
+
+Windows' rules apply on every platform. Callers close a `File` or release a `Lock` before they remove, rename or replace it or a
+directory above it; `fsync_soon` and `read_soon` need not have finished. They survive an `InUseError` wherever that is safe.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,6 +24,10 @@ class ReadError(OSError):
 
 class FsyncError(OSError):
     """An fsync failed: bytes written since the last one may be lost. A second fsync would succeed without restoring them."""
+
+
+class InUseError(PermissionError):
+    """Another program, such as a virus scanner, holds a file, so a removal, rename or replacement was refused. Try it later."""
 
 
 class Lane(Enum):
@@ -115,7 +122,8 @@ class Storage(Protocol):
     def make_directory(self, path: str) -> None:
         """Create a directory with its parents, unless it exists."""
 
-    def rename(self, source: str, target: str) -> None: ...
+    def rename(self, source: str, target: str) -> None:
+        """Rename within one directory. This replaces an existing file, but never a directory."""
 
     def remove(self, path: str) -> None:
         """Remove a file. Raises FileNotFoundError if it is absent."""

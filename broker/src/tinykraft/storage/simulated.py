@@ -11,7 +11,8 @@ Only fsyncs and reads take time: each file or directory with unsynced changes ta
 lane (an independent queue of fsyncs). Reads take `read_delay_ms` when the bytes are not in memory:
 written or read bytes stay in memory until `drop_caches`.
 
-Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves.
+Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves. Windows' rules
+for open files (see `port`) always apply. Windows has no documented fsync of a directory; the model assumes that it is as durable.
 """
 
 import errno
@@ -21,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Literal, Protocol
 
 from tinykraft.metrics import Summary
-from tinykraft.storage.port import File, FsyncError, Fsyncs, Lane, OnDone, ReadError
+from tinykraft.storage.port import File, FsyncError, Fsyncs, InUseError, Lane, OnDone, ReadError
 from tinykraft.storage.simulated_files import SimulatedFile, SimulatedLock
 from tinykraft.storage.simulated_nodes import Directory, Inode, Node, RandomSource
 
@@ -40,6 +41,7 @@ FSYNC_DELAY_MS, READ_DELAY_MS = 2, 1
 OPEN_FILES_MAX = 512
 # A call of `fsync_soon` that waits for others at least this long is counted in `occurred`.
 LONG_QUEUE_MS = 1000
+STILL_OPEN = "the node itself still has the file open"
 
 
 class Clock(Protocol):
@@ -58,7 +60,7 @@ class SimulatedStorage:
     Faults: `capacity_bytes` (appends beyond it are partly written, cut off again, and end in ENOSPC), `fail_fsync`
     (every fsync fails with `fsync_errno` and makes nothing durable), `fail_writes` (every write fails with EIO), `fail_reads` (of
     some bytes of a file), `delay_fsyncs` (as if others were queued before them), `descriptors_max` (how many files may be open:
-    EMFILE beyond that, also when `fsync_soon` duplicates one). `occurred` counts the effects of the last three.
+    EMFILE beyond that, also when `fsync_soon` duplicates one), `hold_files`. `occurred` counts the effects of the last four.
     """
 
     def __init__(self, clock: Clock, *, capacity_bytes: int | None = None, fsync_delay_ms: int = FSYNC_DELAY_MS) -> None:
@@ -80,6 +82,8 @@ class SimulatedStorage:
         self.fail_fsync = False
         self.fsync_errno = errno.EIO
         self.fail_writes = False
+        self.ignores_case = False  # as NTFS and APFS do by default
+        self._held: set[Inode] = set()  # the files that another program has open
         self.incarnation = 0  # grows with each crash; files and callbacks of an earlier incarnation are dead
         self.changes = 0  # the number of changes, by which the simulation's checks tell whether to look again
         # How many more operations the node survives. `_death_rng` decides how much of the fatal one happens.
@@ -95,6 +99,15 @@ class SimulatedStorage:
             self.occurred["no descriptor"] += 1
             if not self.on_exhausted():
                 raise OSError(errno.EMFILE, "too many open files in the simulation", path)
+
+    def _need_closed(self, node: Node | None, path: str) -> None:
+        """Refuse to remove, rename or replace an open file, or a directory with one below it."""
+        if any(inode.handles for inode in _inodes(node)):
+            self.occurred[STILL_OPEN] += 1
+            raise PermissionError(errno.EACCES, STILL_OPEN, path)
+        if self._held.intersection(_inodes(node)):
+            self.occurred["file in use"] += 1
+            raise InUseError(errno.EACCES, "held by a simulated scanner", path)
 
     def open(self, path: str) -> SimulatedFile:
         self._need_descriptor(path)
@@ -135,6 +148,7 @@ class SimulatedStorage:
                 self.operate()
                 self.check_fsync(path, OSError)
                 inode.sync()
+            self._need_closed(directory.entries.get(name), path)
         except OSError:
             self.used_bytes -= len(inode.content)
             directory.change((name + ".tmp", None))
@@ -180,7 +194,7 @@ class SimulatedStorage:
     def make_directory(self, path: str) -> None:
         node = self._root
         for name in _split(path):
-            child = node.entries.get(name)
+            child = node.entries.get(self._spelling(node, name))
             if child is None:
                 self.operate()
                 child = Directory()
@@ -197,12 +211,17 @@ class SimulatedStorage:
             raise FileNotFoundError(errno.ENOENT, "no such file", source)
         if directory is not target_directory:
             raise OSError(errno.EXDEV, "the simulated disk renames within one directory", source)
+        if isinstance(replaced := directory.entries.get(target_name), Directory):
+            raise PermissionError(errno.EACCES, "a rename cannot replace a directory", target)
+        self._need_closed(node, source)
+        self._need_closed(replaced, target)
         self.operate()
-        self.used_bytes -= _bytes(directory.entries.get(target_name))
+        self.used_bytes -= _bytes(replaced)
         directory.change((name, None), (target_name, node))
 
     def remove(self, path: str) -> None:
         directory, name = self._parent(path)
+        self._need_closed(directory.entries.get(name), path)
         self.operate()
         self.used_bytes -= len(self._file(path).content)
         directory.change((name, None))
@@ -210,6 +229,7 @@ class SimulatedStorage:
     def remove_tree(self, path: str) -> None:
         node = self._find(path)
         if node is not None:
+            self._need_closed(node, path)
             self.operate()
             self.used_bytes -= _bytes(node)
             directory, name = self._parent(path)
@@ -220,9 +240,13 @@ class SimulatedStorage:
 
         def remove() -> None:
             if self.incarnation == incarnation:
+                failure = None
                 for path in paths:
-                    self.remove_tree(path)
-                done(None)
+                    try:
+                        self.remove_tree(path)
+                    except PermissionError as error:
+                        failure = failure or error
+                done(failure)
 
         self._clock.call_at(self._clock.monotonic_ms(), remove)
 
@@ -344,22 +368,17 @@ class SimulatedStorage:
         """Make these bytes of a file unreadable until they are rewritten; without `stop` also those appended later."""
         self._file(path).unreadable = range(start, sys.maxsize if stop is None else stop)
 
+    def hold_files(self, paths: Iterable[str]) -> None:
+        """Let another program hold exactly these files open, until the next call."""
+        self._held = set(map(self._file, paths))
+
     def heal_reads(self) -> None:
-        for inode in self._inodes():
+        for inode in _inodes(self._root):
             inode.unreadable = range(0)
 
     def drop_caches(self) -> None:
-        for inode in self._inodes():
+        for inode in _inodes(self._root):
             inode.forget_pages()
-
-    def _inodes(self) -> Iterator[Inode]:
-        waiting: list[Node] = [self._root]
-        while waiting:
-            node = waiting.pop()
-            if isinstance(node, Inode):
-                yield node
-            else:
-                waiting += node.entries.values()
 
     def delay_fsyncs(self, duration_ms: int, lane: Lane = Lane.PARTITIONS) -> None:
         """Make the queue of this lane longer by `duration_ms`."""
@@ -422,6 +441,8 @@ class SimulatedStorage:
         self.locks.clear()
         if mode == "torn":
             self._root.tear(rng)
+        for inode in _inodes(self._root):
+            inode.handles = 0
         self.used_bytes = _bytes(self._root)
 
     def close(self, *, finish: bool = True) -> None:
@@ -432,7 +453,7 @@ class SimulatedStorage:
         for name in _split(path):
             if not isinstance(node, Directory):
                 return None
-            node = node.entries.get(name)
+            node = node.entries.get(self._spelling(node, name))
         return node
 
     def _file(self, path: str) -> Inode:
@@ -448,15 +469,25 @@ class SimulatedStorage:
         return node
 
     def _parent(self, path: str) -> tuple[Directory, str]:
-        head, _, name = path.rstrip("/").rpartition("/")
-        return self._directory(head), name
+        head, _, name = path.replace("\\", "/").rstrip("/").rpartition("/")
+        directory = self._directory(head)
+        return directory, self._spelling(directory, name)
+
+    def _spelling(self, directory: Directory, name: str) -> str:  # as the directory has the name, if case is ignored
+        return next((entry for entry in directory.entries if entry.lower() == name.lower()), name) if self.ignores_case else name
 
 
 def _split(path: str) -> list[str]:
-    return [name for name in path.split("/") if name]
+    return [name for name in path.replace("\\", "/").split("/") if name]
+
+
+def _inodes(node: Node | None) -> Iterator[Inode]:
+    if isinstance(node, Inode):
+        yield node
+    elif node is not None:
+        for child in node.entries.values():
+            yield from _inodes(child)
 
 
 def _bytes(node: Node | None) -> int:
-    if isinstance(node, Inode):
-        return len(node.content)
-    return sum(_bytes(child) for child in node.entries.values()) if node is not None else 0
+    return sum(len(inode.content) for inode in _inodes(node))

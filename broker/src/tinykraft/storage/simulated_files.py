@@ -31,6 +31,7 @@ class SimulatedFile:
         self._incarnation = storage.incarnation
         self.path = path
         self.inode = inode  # the file's content, which outlives this handle
+        inode.handles += 1
 
     @property
     def size(self) -> int:
@@ -73,6 +74,7 @@ class SimulatedFile:
     def close(self) -> None:
         if self._incarnation == self._storage.incarnation:
             self._storage.descriptors -= 1
+            self.inode.handles -= 1
         self._incarnation = -1  # matches no incarnation, so that `_check` fails from now on
 
     def _check(self) -> None:

@@ -21,16 +21,16 @@ class Inode:
     """A file's written and fsynced content. Their first `common` bytes are equal, and `cuts` counts its truncations.
 
     `unreadable` is the range of bytes on bad sectors; rewritten bytes go to other sectors. `cold` has the numbers of the pages
-    that are not in the page cache.
+    that are not in the page cache. `handles` counts how often the node has the file open.
     """
 
-    __slots__ = ("cold", "common", "content", "cuts", "durable", "modified_ms", "unreadable")
+    __slots__ = ("cold", "common", "content", "cuts", "durable", "handles", "modified_ms", "unreadable")
 
     def __init__(self, content: bytes = b"") -> None:
         self.content = bytearray(content)
         self.durable = bytearray()
         self.common = 0
-        self.cuts = 0
+        self.cuts = self.handles = 0
         self.modified_ms = 0
         self.unreadable = range(0)
         self.cold: set[int] = set()
