@@ -86,11 +86,11 @@ _COMMON_FAULTS = (
 KINDS = {
     "cluster": _COMMON_FAULTS,
     "cluster-pipelined": _COMMON_FAULTS,
-    "cluster-compacted": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS),
+    "cluster-compacted": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *["scanner"] * 6),
     "cluster-disk": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS, *faults.DISKS),
     "cluster-beyond": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS),
     "cluster-flushed": (*_COMMON_FAULTS, *faults.POWER_CUTS * 3, *faults.POWER_CUTS_TOGETHER * 4, *faults.DISKS),
-    "cluster-wiped": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS),
+    "cluster-wiped": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS, *["scanner"] * 6),
     "cluster-five": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 3, *faults.QUORUM_CUTS * 3),
 }
 # Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.

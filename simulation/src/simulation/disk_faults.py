@@ -4,6 +4,7 @@
 - `busy-disk`: the fsyncs of many partitions are queued before the next one
 - `cold-disk`: the page cache is empty, and reads from disk are slow
 - `few-descriptors`: connections have used up almost all descriptors of the process
+- `scanner`: another program holds half of the files, so Windows refuses to remove, rename or replace them
 
 `occurrences` counts how often a broker actually ran into one of them.
 """
@@ -12,6 +13,7 @@ import random
 from collections import Counter
 from collections.abc import Callable, Iterable
 
+from tinykraft.log.log_manager import CLEAN_SHUTDOWN
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.storage.simulated import READ_DELAY_MS
 from tinykraft.storage.simulated_nodes import Directory, Inode
@@ -53,7 +55,11 @@ def strikes(simulation: Simulation, rng: random.Random) -> dict[str, Callable[[H
             host.storage.descriptors_max = host.storage.descriptors + rng.randrange(SPARE_DESCRIPTORS_MAX)
         for_a_while(lambda: setattr(host.storage, "descriptors_max", None))
 
-    return dict(zip(NAMES, (fail_reads, delay_fsyncs, cool_down, limit_descriptors), strict=True))
+    def scan(host: Host) -> None:
+        host.storage.hold_files(path for path in host.storage.files() if rng.randrange(2))
+        for_a_while(lambda: host.storage.hold_files(()))
+
+    return dict(zip((*NAMES, "scanner"), (fail_reads, delay_fsyncs, cool_down, limit_descriptors, scan), strict=True))
 
 
 def _led(host: Host) -> set[str]:
@@ -78,15 +84,17 @@ def _logs(host: Host) -> dict[str, list[tuple[str, Inode]]]:
     return found
 
 
-def mend(host: Host) -> None:  # ends the host's read errors, slow reads and descriptor limit
+def mend(host: Host) -> None:  # ends the host's read errors, slow reads, descriptor limit and scanner
+    host.storage.hold_files(())
     host.storage.heal_reads()
     host.storage.descriptors_max = None
     host.storage.read_delay_ms = READ_DELAY_MS
 
 
 def is_excused(reason: str) -> bool:
-    """Return whether a broker may exit for this reason, which is only the case if it cannot read the committed metadata."""
-    return "simulated read error" in reason and CLUSTER_METADATA in reason
+    """Return whether a broker may exit for this reason: it cannot read or change its metadata, or remove its marker."""
+    is_refused = "simulated read error" in reason or "simulated scanner" in reason
+    return is_refused and (CLUSTER_METADATA in reason or f"scanner: '{DATA}/{CLEAN_SHUTDOWN}'" in reason)
 
 
 def occurrences(hosts: Iterable[Host]) -> Counter[str]:

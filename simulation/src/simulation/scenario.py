@@ -9,6 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from uuid import UUID
 
+from tinykraft.storage.simulated import STILL_OPEN
+
 from simulation import alone, cluster, compacted, faults
 from simulation.admin import Admin, Observer
 from simulation.compacted import CompactedTopic
@@ -197,6 +199,8 @@ class Scenario:
         """Run everything. Raises InvariantBroken if a check fails."""
         try:
             self._run()
+            if careless := [host.name for host in self.hosts if host.storage.occurred[STILL_OPEN]]:
+                raise InvariantBroken(f"{careless[0]} tried to remove, rename or replace a file, but {STILL_OPEN}")
         except InvariantBroken as error:
             raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
         partitions = self.oracle.partitions.values()
