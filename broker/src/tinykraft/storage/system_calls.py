@@ -12,6 +12,8 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from tinykraft.storage.port import InUseError
+
 WINDOWS = sys.platform == "win32"
 # How long another program may keep a file open before a call on it fails, and the pause between two attempts.
 IN_USE_TIMEOUT_S, IN_USE_POLL_S = 2.0, 0.01
@@ -73,11 +75,13 @@ def native_path(path: str) -> str:
 def retry_while_in_use(call: Callable[..., _T], *arguments: object) -> _T:
     """Make a call on a file, and repeat it for `IN_USE_TIMEOUT_S` while Windows refuses it because the file is open."""
     # Counting the attempts, rather than the time, leaves them all to a process that was suspended meanwhile.
-    for _ in range(int(IN_USE_TIMEOUT_S / IN_USE_POLL_S) if IN_USE else 0):
+    attempts_left = int(IN_USE_TIMEOUT_S / IN_USE_POLL_S)
+    while True:
         try:
             return call(*arguments)
         except OSError as error:
             if error.errno not in IN_USE:
                 raise
+            if (attempts_left := attempts_left - 1) < 0:
+                raise InUseError(error.errno, error.strerror, error.filename) from error
         time.sleep(IN_USE_POLL_S)
-    return call(*arguments)
