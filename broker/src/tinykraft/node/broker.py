@@ -9,6 +9,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
+from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 
 from tinykraft.clock.port import Clock
@@ -51,7 +52,7 @@ from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
 # The errors that `Broker.start` may raise.
-START_ERRORS = (OSError, DirectoryError, ElectionStateError)
+START_ERRORS = (OSError, DirectoryError, ElectionStateError, KafkaError)
 # How long a stopping node lets its clients take their last responses.
 STOP_GRACE_MS = 500
 # How long a stopping broker waits for the controller to move its partition leaderships to other brokers.
