@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from broker_image import IMAGE, LOOPBACK, LocalKafkaContainer, build, docker
 from confluent_kafka import Consumer, Producer
+from confluent_kafka.admin import AdminClient, ConfigResource
 from peers import java
 from tinykraft.cli.main import COMMANDS
 from waiting import wait_until
@@ -50,6 +51,9 @@ def test_testcontainers_python_starts_it_in_zookeeper_mode() -> None:
 def test_testcontainers_python_starts_it_in_kraft_mode() -> None:
     with LocalKafkaContainer().with_kraft() as container:
         assert round_trip(container, {}) == container.cluster_id
+        admin = AdminClient({"bootstrap.servers": container.get_bootstrap_server()})
+        (settings,) = admin.describe_configs([ConfigResource("broker", "1")]).values()
+        assert settings.result(TIMEOUT_SECONDS)["log.record.validation.enable"].value == "true"
 
 
 def test_a_start_script_can_add_a_scram_user() -> None:

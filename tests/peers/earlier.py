@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from unittest import mock
 
-from tinykraft.testing.settings import SETTINGS_VARIABLE
+from tinykraft.testing.settings import RECORD_VALIDATION, SETTINGS_VARIABLE
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCES = ("broker/src", "libs/wire/src")
@@ -16,7 +16,9 @@ START = f"""
 import json, os, sys
 from tinykraft.cli import start
 
-sys.exit(start.main([f"--override={{setting}}" for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"])]))
+# The earliest releases refuse a setting that they do not know.
+settings = [setting for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"]) if "{RECORD_VALIDATION}" not in setting]
+sys.exit(start.main([f"--override={{setting}}" for setting in settings]))
 """
 Earlier = Callable[[], AbstractContextManager[object]]
 

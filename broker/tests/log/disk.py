@@ -42,6 +42,7 @@ class Config:
     min_cleanable_dirty_ratio: float = 0.5
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = 2**63 - 1
+    checks_every_record: bool = False
 
 
 @dataclass

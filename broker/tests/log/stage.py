@@ -77,6 +77,7 @@ class LogStage:
         self.disk.clock.run_until(self.disk.clock.now_ms + command.milliseconds(0))
 
     def do_retain(self, command: Command) -> str:
+        list(self.log.scan_expired(self.now))
         dropped = self.log.apply_retention(self.now, self.log.log_end_offset)
         return f"retain: {dropped} segments dropped, the log begins at {self.log.log_start_offset}"
 

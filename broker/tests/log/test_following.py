@@ -42,6 +42,7 @@ class Settings:
     file_delete_delay_ms: int = 60_000
     cleanup_policy: str = "delete"
     delete_retention_ms: int = 86_400_000
+    checks_every_record: bool = False
     min_cleanable_dirty_ratio: float = 0.5
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = 2**63 - 1

@@ -106,6 +106,7 @@ class Model:
         """Apply retention at a time when the timestamps below `WALL_START_MS + age` have expired."""
         # Flush first: a deleted segment that was never fsynced could reappear damaged after a power cut, as in Kafka.
         self.do_flush()
+        list(self.log.scan_expired(WALL_START_MS + 1000 + age))
         self.log.apply_retention(WALL_START_MS + 1000 + age, self.end)
         assert self.log.log_start_offset >= self.start
         self.start = self.log.log_start_offset

@@ -340,6 +340,7 @@ def retained(disk: Disk, log: PartitionLog, now_ms: int, high_watermark: int | N
     later: Later = []
     upper = log.log_end_offset if high_watermark is None else high_watermark
     log.call_later = lambda delay_ms, call: later.append((delay_ms, call))
+    list(log.scan_expired(now_ms))
     return log.apply_retention(now_ms, upper), later
 
 

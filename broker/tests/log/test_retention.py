@@ -6,21 +6,37 @@ returns its `PartitionLog`, and `settle()` runs the simulated clock until backgr
 the mode "torn" is a power cut. `changed` rewrites fields of a batch's header.
 """
 
+from collections.abc import Callable
+
 import pytest
+from tinykraft.clock.simulated import WALL_START_MS as NOW
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
-from .disk import Config, Disk
+from .disk import Config, Disk, batch
 from .test_validation import changed
 
 COMPACTED = Config(segment_bytes=2**20, cleanup_policy="compact", file_delete_delay_ms=100)
+HOUR, WEEK = 3_600_000, 604_800_000
 
 
 def write(log: PartitionLog, count: int) -> None:
     """Append `count` records as the broker does for an internal topic, with leader epoch and time 0."""
     for number in range(count):
         log.append_own(build_batch([Record(0, 0, b"k%d" % number, b"v")]), 0, 0)
+
+
+def retain(log: PartitionLog, now_ms: int) -> int:
+    """Apply retention as the log manager does, and return the number of deleted segments."""
+    list(log.scan_expired(now_ms))
+    return log.apply_retention(now_ms, log.log_end_offset)
+
+
+def store(log: PartitionLog, *timestamps: int, claimed: int, codec: int = 0) -> None:
+    """Store a batch whose header claims this max timestamp, unchecked, as followers do and earlier releases did."""
+    honest = build_batch([Record(0, timestamp, b"k", b"v") for timestamp in timestamps], codec=codec)
+    log.append_as_follower(changed(honest, max_timestamp=claimed, base_offset=log.log_end_offset, partition_leader_epoch=0))
 
 
 @pytest.fixture
@@ -89,5 +105,60 @@ def test_a_new_batch_without_a_max_timestamp_keeps_its_segment(disk: Disk) -> No
     log.append_as_leader(build_batch([Record(0, 1000, b"k", b"old")]), 0, 1000)
     log.append_as_leader(changed(build_batch([Record(0, 5000, b"k", b"new")]), max_timestamp=-1), 0, 5000)
     # At time 5500 the newest record is 500 ms old. The result is the number of deleted segments.
-    assert log.apply_retention(5500, log.log_end_offset) == 0
-    assert log.apply_retention(6500, log.log_end_offset) == 1
+    assert retain(log, 5500) == 0
+    assert retain(log, 6500) == 1
+
+
+@pytest.mark.parametrize("codec", [0, 4])
+@pytest.mark.parametrize("retention_ms", [1000, WEEK])
+@pytest.mark.parametrize("newest", [NOW - 500, NOW, NOW + HOUR])
+def test_a_stored_header_that_understates_its_records_does_not_shorten_their_life(
+    disk: Disk, newest: int, retention_ms: int, codec: int
+) -> None:
+    config = Config(retention_ms=retention_ms, message_timestamp_after_max_ms=HOUR)
+    log = disk.open(config)
+    store(log, 5, newest, 7, claimed=7, codec=codec)
+    log.close(clean=True)
+    log = disk.open(config, clean=True, recovery_point=3)
+    assert [retain(log, now_ms) for now_ms in (NOW, newest + retention_ms, newest + retention_ms + 1)] == [0, 0, 1]
+
+
+def test_with_a_long_retention_a_segment_is_deleted_an_hour_later_and_unread(disk: Disk) -> None:
+    log = disk.open(Config(retention_ms=WEEK, message_timestamp_after_max_ms=HOUR))
+    store(log, NOW, claimed=NOW)
+    assert retain(log, NOW + WEEK + 1) == 0
+    assert log.apply_retention(NOW + WEEK + HOUR + 1, 1) == 1
+
+
+def test_records_that_arrive_expired_are_deleted_at_once_but_never_unread(disk: Disk) -> None:
+    log = disk.open(Config(retention_ms=WEEK, message_timestamp_after_max_ms=HOUR))
+    store(log, 5, claimed=5)
+    list(log.scan_expired(NOW))
+    store(log, 6, claimed=6)
+    assert (log.apply_retention(NOW, 2), retain(log, NOW)) == (0, 1)
+
+
+def test_a_truncation_discards_the_scan(disk: Disk) -> None:
+    log = disk.open(Config(retention_ms=1000))
+    store(log, 5, claimed=5)
+    store(log, 5, claimed=5)
+    list(log.scan_expired(NOW))
+    log.truncate_to(1)
+    store(log, NOW, claimed=5)  # The segment has its former size again.
+    assert retain(log, NOW) == 0
+
+
+@pytest.mark.parametrize("change", [lambda log: log.close(clean=True), lambda log: log.truncate_fully(9)])
+def test_a_scan_has_short_steps_and_ends_when_its_segment_goes(disk: Disk, change: Callable[[PartitionLog], None]) -> None:
+    log = disk.open(Config(retention_ms=1000, segment_bytes=2**20))
+    log.append_as_follower(batch(3500, value=b"", timestamp=5, step=0, leader_epoch=0))
+    steps = log.scan_expired(NOW)
+    assert [next(steps), next(steps)] == [None, None]
+    change(log)
+    assert (list(steps), disk.failures) == ([], [])
+
+
+def test_malformed_records_count_as_written_with_their_file(disk: Disk) -> None:
+    log = disk.open(Config(retention_ms=1000))
+    log.append_as_follower(changed(batch(timestamp=5, leader_epoch=0), attributes=1))  # It claims gzip.
+    assert [retain(log, NOW + 1000), retain(log, NOW + 1001)] == [0, 1]

@@ -12,6 +12,7 @@ import pytest
 from tinykraft.log.validation import (
     RECORD_ERRORS_MAX,
     TIMESTAMP_BOUND_NONE,
+    TRUSTED_WITHIN_MS,
     RecordValidationError,
     ValidationRules,
     leader_batches,
@@ -176,8 +177,31 @@ def test_a_client_does_not_set_the_timestamp_type() -> None:
     assert "LogAppendTime" in error.record_errors[0].message
 
 
-def test_max_timestamp_in_the_header_is_checked_too() -> None:
-    assert refusal(changed(max_timestamp=NOW + 2 * HOUR)).code is ErrorCode.INVALID_TIMESTAMP
+@pytest.mark.parametrize(
+    ("deltas", "claimed", "settings"),
+    [
+        ((0, -5), -5, {}),  # Before the first record.
+        ((-HOUR, 0, -HOUR), -HOUR, {}),  # Far from the clock, in either direction.
+        ((0, 1), 2 * HOUR, {}),
+        ((0, 9, 1), 1, {"checks_every_record": True}),
+        ((0, 9, 1), 1, {"timestamp_after_max_ms": HOUR - 1}),
+    ],
+)
+def test_a_wrong_max_timestamp_is_repaired(deltas: tuple[int, ...], claimed: int, settings: dict[str, object]) -> None:
+    right = build_batch([Record(0, NOW + delta, b"k", b"v") for delta in deltas])
+    sent = changed(right, max_timestamp=NOW + claimed)
+    assert validate_client_batch(sent, read_header(sent), rules(**settings), NOW) == (read_header(right), right)
+
+
+def test_a_batch_that_will_be_doubtful_at_its_append_is_checked_ahead() -> None:
+    assert needs_check_ahead(build_batch([(b"k", bytes(1024))], NOW - TRUSTED_WITHIN_MS + 1), RULES, NOW)
+
+
+def test_a_rejected_record_of_a_later_step_is_named() -> None:
+    batch = build_batch([Record(0, NOW + 2 * HOUR * (number == 1500), b"k", b"") for number in range(1600)], codec=SNAPPY)
+    error = refusal(batch, rules(max_message_bytes=2**20))
+    assert isinstance(error, RecordValidationError)
+    assert [record_error.batch_index for record_error in error.record_errors] == [1500]
 
 
 @pytest.mark.parametrize("codec", range(5))
@@ -247,7 +271,11 @@ def at(timestamp: int, **settings: object) -> bytes:
         (changed(attributes=0x20), {}, "clients are not allowed to write control records"),
         (BATCH, {"keys_required": True}, "1 records were rejected due to Compacted topic cannot accept message without key"),
         (at(NOW + HOUR + 1), {}, "1 records were rejected due to an invalid timestamp"),
-        (changed(max_timestamp=NOW + HOUR + 1), {}, f"the batch's max timestamp {NOW + HOUR + 1} is out of range"),
+        (
+            changed(records_count=3, last_offset_delta=2),
+            {"checks_every_record": True},
+            "record 2 of 3 cannot be read: the batch ends before it does",
+        ),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

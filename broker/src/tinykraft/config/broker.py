@@ -547,6 +547,7 @@ class TopicConfig:
             if name in overrides:
                 value = _read(partial(parse_topic, name), setting.normalized(overrides[name]), value)
             setattr(self, attribute(name), setting.render(value) if name == "cleanup.policy" else value)
+        self.checks_every_record: bool = broker.value("log.record.validation.enable")
 
     def check(self) -> None:
         """Raises ConfigError if two settings contradict each other."""

@@ -541,6 +541,7 @@ BROKER_SETTINGS = (
         "How long an unclean election waits for replicas to report their logs; not in Apache Kafka.",
         low=0,
     ),
+    Setting("log.record.validation.enable", "boolean", False, "Check every produced record, as Apache Kafka always does."),
     Setting("auto.leader.rebalance.enable", "boolean", True, "Move leadership back to preferred leaders."),
     Setting("leader.imbalance.check.interval.seconds", "long", 300, "Interval of checks for preferred leaders.", low=1),
     Setting("controlled.shutdown.enable", "boolean", True, "Move leadership to other brokers before a shutdown."),

@@ -285,6 +285,7 @@ class LocalLog:
         self.log_end_offset = end_offset
         self.first_dirty_offset = min(self.first_dirty_offset, end_offset)
         self._reader.forget()
+        self._retention.forget()
         self.durability.dropped(self.active)
         self.durability.cut_back(end_offset)
         self.durability.save_epochs()
@@ -411,10 +412,20 @@ class LocalLog:
             self._start_awaits_fsync = True
             self.flush_soon(durable)
 
+    def scan_expired(self, now_ms: int, *, most: int = sys.maxsize) -> Iterator[None]:
+        """Read the timestamps that `apply_retention` needs to delete up to `most` segments by time, in steps."""
+        try:
+            for _ in self._retention.scan_expired(self.config, now_ms, most) if deletes(self.config) else ():
+                yield
+                if self.durability.closed:
+                    return
+        except OSError as error:
+            self.fail(error)
+
     def apply_retention(self, now_ms: int, high_watermark: int, *, most: int = sys.maxsize) -> int:
         """Delete up to `most` old segments by time and size, only below the high watermark, and return how many.
 
-        A topic that is only compacted loses nothing. `now_ms` is wall time.
+        A topic that is only compacted loses nothing. `now_ms` is wall time. Run `scan_expired` first.
         """
         if not deletes(self.config) or self.is_rebuilding_producers:
             return 0

@@ -27,6 +27,7 @@ class LogConfig(Protocol):
     min_cleanable_dirty_ratio: float
     min_compaction_lag_ms: int
     max_compaction_lag_ms: int
+    checks_every_record: bool  # The broker's log.record.validation.enable.
 
 
 def compacts(config: LogConfig) -> bool:

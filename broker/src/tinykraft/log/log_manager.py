@@ -497,7 +497,11 @@ class LogManager:
 
         def apply(key: Key, partition_log: PartitionLog) -> Iterator[None]:
             while key[0] != METADATA_TOPIC and self.logs.get(key) is partition_log:
-                if not partition_log.apply_retention(self._clock.wall_ms(), high_watermark_of(key), most=SEGMENTS_PER_STEP):
+                now_ms = self._clock.wall_ms()
+                yield from partition_log.scan_expired(now_ms, most=SEGMENTS_PER_STEP)
+                if self.logs.get(key) is not partition_log:
+                    return
+                if not partition_log.apply_retention(now_ms, high_watermark_of(key), most=SEGMENTS_PER_STEP):
                     return
                 on_dropped(key)
                 yield

@@ -57,6 +57,7 @@ class PartitionLog(LocalLog):
             timestamp_after_max_ms=config.message_timestamp_after_max_ms,
             keys_required=compacts(config),
             compression=compression_of(config),
+            checks_every_record=config.checks_every_record,
         )
         self._segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if compacts(config) else config.segment_ms
 

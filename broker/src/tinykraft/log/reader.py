@@ -195,6 +195,6 @@ def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offs
             if ends_step:
                 yield
         if header.base_offset in offsets:
-            # The client overstated the max timestamp (docs/adr/0001). A consumer that starts here misses nothing.
+            # The client overstated the max timestamp (docs/adr/0137). A consumer that starts here misses nothing.
             return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)
     return None

@@ -254,7 +254,11 @@ class Segment:
 
     def largest_timestamp(self) -> int:
         """Return the largest record timestamp, or the file's modification time if no record has one."""
-        return self.max_timestamp if self.max_timestamp >= 0 else self._files.storage.modified_ms(self.log.path)
+        return self.max_timestamp if self.max_timestamp >= 0 else self.modified_ms()
+
+    def modified_ms(self) -> int:
+        """Return the wall time at which the file of batches was last written."""
+        return self._files.storage.modified_ms(self.log.path)
 
     # Opening and recovery
 

@@ -1,18 +1,18 @@
 """Validates batches before an append: a client's at the leader, with Kafka 4.3's error codes, and the leader's at a follower.
 
-Normally only the header and the checksum are checked. The records are decoded only if:
+With `log.record.validation.enable` every record is checked, as in Kafka. Without it only the header and the checksum are, unless:
 - the topic is compacted, so each record needs a key;
-- `message.timestamp.before.max.ms` is set, since the header lacks the oldest timestamp;
-- a timestamp is invalid, and the response must name the records;
-- the header has no max timestamp; or
-- it claims LogAppendTime, which only a broker may set. As in Kafka, a topic with CreateTime clears the flag.
+- the topic has stricter limits on timestamps than the defaults;
+- the header's max timestamp is doubtful: it is before the first record's, or not close to the broker's clock;
+- the header claims LogAppendTime, which only a broker may set. As in Kafka, a topic with CreateTime clears the flag; or
+- the batch has another codec than the topic's, and so is recompressed (`conversion`).
 
-Retention, ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are decoded, and
-trusted otherwise (docs/adr/0001). A batch with another codec than the topic's is recompressed (`conversion`). Decoding and
-recompressing are slow, so Produce does them before the append, in a generator that yields to the event loop after each short step
+ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are checked (docs/adr/0137).
+Checking is slow, so Produce does it before the append, in a generator that yields to the event loop after each short step
 (`check_ahead`), within the limits of `decoding`.
 """
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -39,14 +39,17 @@ from tinykraft_wire.record.batch import (
     read_header,
     stamp,
 )
-from tinykraft_wire.record.compression import ZSTD
+from tinykraft_wire.record.compression import LZ4, NONE, ZSTD
 from tinykraft_wire.record.records import InvalidRecord
 
 from tinykraft.clock.slices import Steps, finish
-from tinykraft.log.conversion import Compression, convert
-from tinykraft.log.decoding import decoded
+from tinykraft.log.conversion import Compression, convert, renumber
+from tinykraft.log.decoding import decompressed
+from tinykraft.log.record_scan import Scanned, scan_records
 
 TIMESTAMP_BOUND_NONE = 2**63 - 1  # Kafka's default of message.timestamp.before.max.ms, which means no limit.
+DEFAULT_AFTER_MAX_MS = 3_600_000  # Kafka's default of message.timestamp.after.max.ms.
+TRUSTED_WITHIN_MS = 60_000  # A max timestamp that is further from the broker's clock is compared with the records.
 RECORD_ERRORS_MAX = 100  # The most rejected records that one response lists.
 # An uncompressed batch up to this size can be decoded in about one step.
 SMALL_BATCH_BYTES = 1024
@@ -73,6 +76,7 @@ class ValidationRules:
     timestamp_after_max_ms: int
     keys_required: bool
     compression: Compression | None = None
+    checks_every_record: bool = False
 
 
 class CheckedBatch(bytes):
@@ -162,7 +166,7 @@ def validate_client_batch(
     if isinstance(batch, CheckedBatch):
         batch.raise_if_refused()
         return None
-    return finish(_rewritten(batch, header, rules, now_ms)) if _needs_steps(header, rules, now_ms) else None
+    return finish(_rewritten(batch, header, rules, now_ms)) if _must_decode(header, rules, now_ms, TRUSTED_WITHIN_MS) else None
 
 
 def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
@@ -170,7 +174,8 @@ def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bo
     try:
         if len(buffer) <= SMALL_BATCH_BYTES and not peek_attributes(buffer) & CODEC_MASK:
             return False
-        return _needs_steps(only_batch(buffer)[0], rules, now_ms)
+        # With half the margin, a batch that is trusted now still is at its append, which would else check it in one step.
+        return _must_decode(only_batch(buffer)[0], rules, now_ms, TRUSTED_WITHIN_MS // 2)
     except KafkaError:
         return False
 
@@ -196,21 +201,35 @@ def sent_codec(batch: Buffer) -> int:
     return batch.sent_codec if isinstance(batch, CheckedBatch) else peek_attributes(batch) & CODEC_MASK
 
 
-def _needs_steps(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
-    return _must_decode(header, rules, now_ms) or (rules.compression is not None and rules.compression.codec != header.codec)
-
-
 def _rewritten(
     batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
 ) -> Steps[tuple[BatchHeader, Buffer] | None]:
-    """Validate the records and recompress them, as far as the rules require. Return None if the batch is unchanged."""
-    repaired = None
-    if _must_decode(header, rules, now_ms):
-        repaired = _with_max_timestamp(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
+    """Validate the records, and recompress them if the rules require it. Return None if the batch is unchanged."""
+    records = yield from decompressed(batch, header)
+    if header.codec == LZ4 and rules.checks_every_record:
+        _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
+    oldest, newest, is_numbered = yield from _validate_records(records, header, rules, now_ms)
+    repaired = _with_max_timestamp(batch, header, newest)
     if rules.compression is None or rules.compression.codec == header.codec:
+        if not is_numbered and header.codec != NONE:  # Kafka 4.3 does not look at them in an uncompressed batch.
+            raise InvalidRecord("the offset deltas in a compressed batch must count up from 0")
         return repaired
-    header, batch = repaired or (header, batch)
-    return (yield from convert(batch, header, rules.compression, rules.max_message_bytes))
+    if oldest < NO_TIMESTAMP:
+        raise InvalidRecord(f"a record with the negative timestamp {oldest} cannot be converted to the topic's compression")
+    header = repaired[0] if repaired else header
+    if not is_numbered:
+        header, records = yield from renumber(records, header)
+    return (yield from convert(records, header, rules.compression, rules.max_message_bytes))
+
+
+def _validate_lz4_frame(data: memoryview) -> None:
+    """Refuse lz4 data that our codec has read and Kafka's cannot: linked blocks, or more than one frame."""
+    flags = data[4] if len(data) > 4 else 0
+    at = 7 + (flags & 0x08)  # The magic number, three bytes of the descriptor, and perhaps the content's size.
+    while size := int.from_bytes(data[at : at + 4], "little"):
+        at += 4 + (size & 0x7FFFFFFF) + (4 if flags & 0x10 else 0)  # A block's size, its bytes, and perhaps its checksum.
+    if not flags & 0x20 or at + 4 + (flags & 0x04) != len(data):  # The end mark, and perhaps the content's checksum.
+        raise InvalidRecord("lz4 data must be one frame of independent blocks")
 
 
 def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules) -> None:
@@ -237,54 +256,64 @@ def _with_max_timestamp(batch: Buffer, header: BatchHeader, max_timestamp: int) 
     return repaired, b"".join(parts)
 
 
-def _must_decode(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
-    if rules.keys_required or header.attributes & LOG_APPEND_TIME_FLAG:
+def _must_decode(header: BatchHeader, rules: ValidationRules, now_ms: int, margin_ms: int) -> bool:
+    if rules.checks_every_record or rules.keys_required or header.attributes & LOG_APPEND_TIME_FLAG:
+        return True
+    if rules.compression is not None and rules.compression.codec != header.codec:
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
         return False
-    if header.max_timestamp == NO_TIMESTAMP:
-        # The Go client Sarama left the max timestamp unset until February 2025.
+    if rules.timestamp_before_max_ms != TIMESTAMP_BOUND_NONE or rules.timestamp_after_max_ms < DEFAULT_AFTER_MAX_MS:
         return True
-    return rules.timestamp_before_max_ms != TIMESTAMP_BOUND_NONE or header.max_timestamp - now_ms > rules.timestamp_after_max_ms
+    # Of the Go clients, kafka-go sends the last record's timestamp as the maximum, and Sarama sent -1 until February 2025.
+    return header.max_timestamp < header.base_timestamp or not -margin_ms <= header.max_timestamp - now_ms <= margin_ms
 
 
-def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> Steps[int]:
-    """Check each record's key and timestamp, and return the largest timestamp.
+def _validate_records(
+    records: bytes | memoryview, header: BatchHeader, rules: ValidationRules, now_ms: int
+) -> Steps[tuple[int, int, bool]]:
+    """Check each record. Return the smallest and the largest timestamp, both with -1 among them, and `Scanned.is_numbered`.
 
-    Raises KafkaError: INVALID_TIMESTAMP if a record is rejected for its timestamp, otherwise INVALID_RECORD for a missing key.
+    Raises KafkaError: INVALID_TIMESTAMP if a record is rejected for its timestamp, otherwise INVALID_RECORD.
     """
-    max_timestamp = NO_TIMESTAMP
+    oldest = newest = NO_TIMESTAMP
+    allowed = range(now_ms - rules.timestamp_before_max_ms, min(now_ms + rules.timestamp_after_max_ms, TIMESTAMP_BOUND_NONE) + 1)
     errors: list[RecordError] = []
-    code = ErrorCode.INVALID_RECORD
-    rejected = 0
-    for index, (record, ends_step) in enumerate((yield from decoded(batch, header))):
-        max_timestamp = max(max_timestamp, record.timestamp)
-        if rules.keys_required and record.key is None:
-            problem: str | None = "Compacted topic cannot accept message without key"
-        elif problem := _timestamp_problem(record.timestamp, header, rules, now_ms):
-            code = ErrorCode.INVALID_TIMESTAMP
-        if problem:
+    code, rejected, is_numbered = ErrorCode.INVALID_RECORD, 0, True
+    for scanned in scan_records(records, header):
+        if scanned.first:
+            yield
+        low, high = min(scanned.timestamps), max(scanned.timestamps)
+        oldest, newest, is_numbered = min(oldest, low), max(newest, high), is_numbered and scanned.is_numbered
+        is_in_time = allowed.start <= low and high < allowed.stop and not header.attributes & LOG_APPEND_TIME_FLAG
+        if is_in_time and not (rules.keys_required and scanned.keyless):
+            continue
+        for its_code, error in _rejected(scanned, header, rules, allowed):
+            code = its_code if its_code is ErrorCode.INVALID_TIMESTAMP else code
             rejected += 1
             if rejected <= RECORD_ERRORS_MAX:
-                errors.append(RecordError(index, problem))
-        if ends_step:
-            yield
+                errors.append(error)
     if errors:
         what = "an invalid timestamp" if code is ErrorCode.INVALID_TIMESTAMP else errors[0].message
         raise RecordValidationError(code, f"{rejected} records were rejected due to {what}", errors)
-    if rules.timestamp_type is TimestampType.CREATE_TIME and header.max_timestamp - now_ms > rules.timestamp_after_max_ms:
-        raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"the batch's max timestamp {header.max_timestamp} is out of range")
-    return max_timestamp
+    # With LogAppendTime no limit applies, so the largest may not fit a header. The append replaces it anyway.
+    return oldest, min(newest, TIMESTAMP_BOUND_NONE), is_numbered
 
 
-def _timestamp_problem(timestamp: int, header: BatchHeader, rules: ValidationRules, now_ms: int) -> str | None:
-    if rules.timestamp_type is TimestampType.CREATE_TIME and timestamp != NO_TIMESTAMP:
-        oldest, newest = now_ms - rules.timestamp_before_max_ms, now_ms + rules.timestamp_after_max_ms
-        if timestamp < oldest or timestamp > newest:
-            return f"Timestamp {timestamp} is out of range. The timestamp should be within [{oldest}, {newest}]"
-    elif header.timestamp_type is TimestampType.LOG_APPEND_TIME:
-        return "Producer should not set timestamp type to LogAppendTime"
-    return None
+def _rejected(
+    scanned: Scanned, header: BatchHeader, rules: ValidationRules, allowed: range
+) -> Iterator[tuple[ErrorCode, RecordError]]:
+    keyless = set(scanned.keyless if rules.keys_required else ())
+    for index, timestamp in enumerate(scanned.timestamps, scanned.first):
+        if index in keyless:
+            yield ErrorCode.INVALID_RECORD, RecordError(index, "Compacted topic cannot accept message without key")
+        elif rules.timestamp_type is TimestampType.CREATE_TIME and timestamp != NO_TIMESTAMP:
+            if timestamp not in allowed:
+                bounds = f"[{allowed.start}, {allowed.stop - 1}]"
+                problem = f"Timestamp {timestamp} is out of range. The timestamp should be within {bounds}"
+                yield ErrorCode.INVALID_TIMESTAMP, RecordError(index, problem)
+        elif header.attributes & LOG_APPEND_TIME_FLAG:
+            yield ErrorCode.INVALID_TIMESTAMP, RecordError(index, "Producer should not set timestamp type to LogAppendTime")
 
 
 assert HEADER_SIZE > RECORD_OVERHEAD_MIN  # So no valid batch fails the size check of `_frame_size`.

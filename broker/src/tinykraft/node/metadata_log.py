@@ -33,6 +33,7 @@ class MetadataLogConfig:
     min_cleanable_dirty_ratio: float = 0.5
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = 2**63 - 1
+    checks_every_record: bool = False
 
     @classmethod
     def of(cls, config: BrokerConfig) -> "MetadataLogConfig":

@@ -1,4 +1,4 @@
-"""Builds the default settings of a test broker: a loopback port, its own directory, and no initial rebalance delay."""
+"""Builds the default settings of a test broker: a loopback port, its own directory, no rebalance delay, and checked records."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -7,6 +7,7 @@ HOST = "127.0.0.1"
 # Passes the settings to a broker process, as JSON. A command line would show the passwords to every user of the machine.
 SETTINGS_VARIABLE = "TINYKRAFT_TESTING_SETTINGS"
 CLIENT_ID = "tinykraft.testing"  # The client id of the requests that this package sends itself.
+RECORD_VALIDATION = "log.record.validation.enable"
 
 
 def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | None) -> dict[str, str]:
@@ -16,4 +17,5 @@ def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | Non
         "advertised.listeners": f"PLAINTEXT://{HOST}:{port}",
         "log.dirs": str(directory),
         "group.initial.rebalance.delay.ms": "0",
+        RECORD_VALIDATION: "true",
     } | dict(overrides or {})

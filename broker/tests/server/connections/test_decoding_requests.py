@@ -39,7 +39,8 @@ WITHOUT_KEYS = build_batch([Record(0, 1000, None, b"v")] * MANY, codec=ZSTD)
 
 
 @pytest.fixture(autouse=True)
-def topics(node: Node) -> None:
+def topics(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft.log.record_scan.SCANNED_PER_STEP", RECORDS_PER_STEP)  # Keeps the batches small.
     node.topic("compacted", cleanup_policy="compact")
     node.topic("t")
 
@@ -129,7 +130,7 @@ def test_one_request_may_search_thousands_of_partitions(node: Node) -> None:
 def test_a_search_ends_at_a_batch_that_overstates_its_max_timestamp(node: Node) -> None:
     honest = batch(b"a", b"b")
     _, parts = stamp(honest, read_header(honest), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=5000)
-    node.produce_batch("t", b"".join(parts))
+    node.partition("t").log.append_own(b"".join(parts), 0, 0)  # Stores it unchecked.
     node.produce("t", b"c", timestamp=4000)
     assert found(node, 3000) == (5000, 1, 0)
 

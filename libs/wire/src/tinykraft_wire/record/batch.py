@@ -233,7 +233,8 @@ def stamp(
 
     Return the new header, whose checksum is recomputed, and the batch as two buffers. The records are not copied.
     """
-    attributes = header.attributes & ~LOG_APPEND_TIME_FLAG
+    # As in Kafka, the unused bits are cleared too.
+    attributes = header.attributes & (CODEC_MASK | TRANSACTIONAL_FLAG | CONTROL_FLAG | DELETE_HORIZON_FLAG)
     if timestamp_type is TimestampType.LOG_APPEND_TIME:
         attributes |= LOG_APPEND_TIME_FLAG
     rest = memoryview(batch)[HEADER_SIZE:]

@@ -1,0 +1,56 @@
+"""Tests of the fast scan of records, with the decoder `read_records` as the reference."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from tinykraft.log.record_scan import SCANNED_PER_STEP, scan_records
+from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, read_header
+from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.records import InvalidRecord, Record, read_records
+
+# The lengths at which a varint gains a byte.
+FIELDS = st.none() | st.sampled_from([0, 1, 57, 63, 64, 8191, 8192]).map(bytes)
+RECORDS = st.builds(
+    Record, st.just(0), st.integers(-1, 2**62), FIELDS, FIELDS, st.lists(st.tuples(st.just("name"), FIELDS), max_size=2)
+)
+Summary = tuple[list[int], list[int], bool]
+
+
+def scanned(data: bytes, header: BatchHeader) -> Summary:
+    parts = list(scan_records(data, header))
+    timestamps = [timestamp for part in parts for timestamp in part.timestamps]
+    return timestamps, [index for part in parts for index in part.keyless], all(part.is_numbered for part in parts)
+
+
+def decoded(data: bytes, header: BatchHeader) -> Summary:
+    records = list(read_records(data, header))
+    keyless = [index for index, record in enumerate(records) if record.key is None]
+    return [record.timestamp for record in records], keyless, [record.offset for record in records] == [*range(len(records))]
+
+
+@pytest.mark.full
+@settings(max_examples=60, deadline=None)
+@given(st.lists(RECORDS, min_size=1, max_size=4))
+def test_valid_records_are_scanned_as_they_are_decoded(records: list[Record]) -> None:
+    batch = build_batch(records)
+    assert scanned(batch[HEADER_SIZE:], read_header(batch)) == decoded(batch[HEADER_SIZE:], read_header(batch))
+
+
+def test_damaged_records_are_refused_exactly_if_they_cannot_be_decoded() -> None:
+    batch = build_batch([Record(0, 9, b"k", b"v" * 64, [("a", None), ("b", b"c")]), Record(0, 900, None, None)])
+    data, header = batch[HEADER_SIZE:], read_header(batch)
+    for at in range(len(data)):
+        for damaged in (data[:at], *(data[:at] + bytes([byte]) + data[at + 1 :] for byte in (0, 1, 2, 3, 127, 128, 129, 255))):
+            try:
+                expected = decoded(damaged, header)
+            except InvalidRecord:
+                with pytest.raises(InvalidRecord):
+                    scanned(damaged, header)
+            else:
+                assert scanned(damaged, header) == expected
+
+
+@pytest.mark.parametrize(("count", "headers", "steps"), [(8200, 0, 9), (3, SCANNED_PER_STEP + 1, 3)])
+def test_a_step_has_a_bounded_number_of_records_and_headers(count: int, headers: int, steps: int) -> None:
+    batch = build_batch([Record(0, 1, b"", b"", [("", None)] * headers)] * count)
+    assert [part.is_numbered for part in scan_records(batch[HEADER_SIZE:], read_header(batch))] == [True] * steps
