@@ -7,6 +7,7 @@ named results (figures). docs/benchmark-details.md describes each measurement.
 import argparse
 import os
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass
 
 from bench.broker import (
@@ -28,9 +29,9 @@ from bench.broker import (
 from bench.broker import measurements as measure
 from bench.broker.sides import LARGE_TOPIC, Side
 from bench.harness import network
-from bench.harness.brokers import Broker, CustomCluster, OurBroker, SecuredCluster, installed_wheel
-from bench.harness.memory import resident_free_memory
-from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, SHAPES, Figures, Setup
+from bench.harness.brokers import CHECKED, Broker, CustomCluster, OurBroker, SecuredCluster, installed_wheel
+from bench.harness.memory import drop_page_cache, resident_free_memory
+from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, SHAPES, THEIRS, Figures, Setup
 
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
@@ -87,6 +88,24 @@ def encoded(side: Side, number: int) -> Figures:
         with resident_free_memory(side.total_bytes + CLIENT_BYTES):
             figures |= encoded_requests.produce(broker, f"encoded-{number}-{record_bytes}", record_bytes, side.total_bytes)
     return figures
+
+
+def checked_records(side: Side, number: int) -> Figures:
+    """Repeat the measurements of produce with brokers that check every record. Ours are new, since that needs a restart."""
+    with nullcontext(side.warm()) if side.name == THEIRS else side.fresh(overrides=CHECKED) as broker:
+        measure.first_record(broker)
+        figures: Figures = {}
+        runs = [(measure.produce, 1000, side.total_bytes), (measure.produce, 100, side.total_bytes // 4)]
+        if side.options.brokers == 1:
+            runs += [(encoded_requests.produce, record_bytes, side.total_bytes) for record_bytes in (1000, 100)]
+        for index, (produce, record_bytes, total) in enumerate(runs):
+            topic = f"checked-{number}-{index}"
+            drop_page_cache()
+            with resident_free_memory(total * broker.replication_factor + CLIENT_BYTES):
+                figures |= produce(broker, topic, record_bytes, total)
+            if produce is measure.produce:  # The other one deletes its topic itself.
+                measure.delete_topic(broker, topic)
+    return {f"every record checked, {name}": value for name, value in figures.items()}
 
 
 def single_records(side: Side, number: int) -> Figures:
@@ -321,6 +340,7 @@ MEASUREMENTS = {
     "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,), warm_up_rounds=5),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), warm_up_rounds=1),
+    "checked-records": Measurement(checked_records, warm_up_rounds=5),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),

@@ -11,6 +11,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -21,7 +22,7 @@ from rich.console import Console
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import check
 from tinykraft.testing.ports import free_ports
-from tinykraft.testing.settings import HOST, test_settings
+from tinykraft.testing.settings import HOST, RECORD_VALIDATION, test_settings
 from tinykraft.testing.topics import replace_topic
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -60,13 +61,13 @@ assert start.__file__.startswith(sys.argv[1]), f"this is the code of {start.__fi
 signal.signal(signal.SIGUSR1, switch)
 start.main(sys.argv[2:])
 """
-BATCH = build_batch([Record(0, 1, None, bytes(100))])
 console = Console(highlight=False, markup=False)
 SendRequest = Callable[[Connection], None]
 
 
 def produce(connection: Connection) -> None:
-    data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=BATCH)])
+    batch = build_batch([Record(0, time.time_ns() // 1_000_000, None, bytes(100))])  # An old one would be checked.
+    data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=batch)])
     response = connection.ask(ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data]), ProduceResponse, version_max=VERSION)
     check(response.responses[0].partition_responses[0].error_code, "Produce")
 
@@ -107,6 +108,7 @@ def broker_of(tree: Path) -> Iterator[ProfiledBroker]:
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(str(tree / source) for source in SOURCES)}
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, Path(directory, "log").open("w") as log:
         settings = test_settings(Path(directory, "data"), port, {"log.retention.ms": "-1"})
+        del settings[RECORD_VALIDATION]  # Compare the defaults.
         options = [word for name, value in settings.items() for word in ("--override", f"{name}={value}")]
         command = [sys.executable, "-c", COUNTING_BROKER, str(tree), *options]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=environment, text=True) as process:

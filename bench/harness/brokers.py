@@ -22,11 +22,14 @@ from peers.apache_kafka import HOST, ApacheKafka
 from peers.earlier import unpack
 from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
+from tinykraft.testing.settings import RECORD_VALIDATION
 
 READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
+# Test brokers check every record. The benchmarks start ours as test brokers, but measure the default unless a row says otherwise.
+UNCHECKED, CHECKED = {RECORD_VALIDATION: "false"}, {RECORD_VALIDATION: "true"}
 # The login of clients of secured brokers. It is not a super user, so the ACLs are checked.
 USER = "bench"
 SECURITY = Security("SASL_SSL", "SCRAM-SHA-512", users={USER: "all topic bench-*; read group bench"})
@@ -58,7 +61,8 @@ class OurBroker:
     name = "ours"
     replication_factor = 1
 
-    def __init__(self, python: Path | str = sys.executable) -> None:
+    def __init__(self, python: Path | str = sys.executable, overrides: Mapping[str, str] | None = None) -> None:
+        self.overrides = overrides or {}
         self.program = Path(python).with_name("tinykraft")
         self.directory = Path(tempfile.mkdtemp(prefix="board-bench-"))
         self.port, self.controller_port = free_ports(2)
@@ -81,6 +85,7 @@ class OurBroker:
             "advertised.listeners": listeners,
             "controller.quorum.voters": f"1@{HOST}:{self.controller_port}",
             "log.dirs": str(self.directory / "data"),
+            **self.overrides,
         }
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
         return [str(self.program), "start", *arguments]
@@ -138,7 +143,7 @@ class OurCluster:
     replication_factor = 3
 
     def __init__(self, overrides: Mapping[str, str] | None = None) -> None:
-        self.cluster = Cluster(3, overrides)
+        self.cluster = Cluster(3, {**UNCHECKED, **(overrides or {})})
         self.started_at = 0.0
 
     @property
@@ -255,7 +260,7 @@ class CustomCluster:
         self.started_at = 0.0
         overrides = REPLICATED if count > 1 else {}
         self.nodes: Cluster | ApacheKafka = (
-            Cluster(count, overrides, controllers=controllers, racks=racks, security=security)
+            Cluster(count, UNCHECKED | overrides, controllers=controllers, racks=racks, security=security)
             if name == OurCluster.name
             else ApacheKafka(count, overrides=overrides, as_shipped=True, controllers=controllers, racks=racks, security=security)
         )
