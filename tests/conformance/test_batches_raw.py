@@ -5,11 +5,16 @@ creates a topic. Where Kafka fails with an exception, it answers UNKNOWN_SERVER_
 """
 
 import time
+from collections.abc import Iterator
 from typing import Any
 
 import cramjam
 import pytest
+from peers.apache_kafka import ApacheKafka
+from repeats import soak_after
+from tinykraft.testing import BrokerProcess
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tinykraft_wire.record.batch import MAGIC, BatchHeader, checksum, pack_header, read_header
 from tinykraft_wire.record.compression import GZIP, LZ4, NONE, SNAPPY, ZSTD, compress
 from tinykraft_wire.record.records import iter_records
@@ -137,3 +142,31 @@ def test_checked_batches_without_acks_survive_an_immediate_close(
         for _ in range(20):
             writer.send(produce_request(topic, batch, acks=0), 9)
     eventually(lambda: list_offsets(raw, topic, -1)[0][2] == 50_000)
+
+
+@pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
+def retaining(request: pytest.FixtureRequest) -> Iterator[Raw]:
+    """A connection to a broker with a retention of one second. Ours has the default of other brokers than test brokers."""
+    settings = {"log.retention.ms": "1000", "log.retention.check.interval.ms": "100", "num.partitions": "3"}
+    if request.param == "ours":
+        broker = BrokerProcess(overrides=settings | {"log.record.validation.enable": "false"})
+    else:
+        request.getfixturevalue("kafka_jars")
+        broker = ApacheKafka(overrides=settings | {"log.initial.task.delay.ms": "0"})
+    with broker, Raw(Target(request.param, broker.bootstrap_servers)) as connection:
+        yield connection
+
+
+def test_retention_keeps_a_new_record_under_an_old_header(retaining: Raw, now: int) -> None:
+    retaining.ask(MetadataRequest(topics=[MetadataRequestTopic(name="t")], allow_auto_topic_creation=True))
+    eventually(lambda: all(result[0] == "NONE" for result in list_offsets(retaining, "t", -1, -1, -1)))
+    later = DAY_MS // 48
+    like_kafka_go, plausible = timed(now, (later, -8 * DAY_MS), -8 * DAY_MS), timed(now, (-2000, later, -2000), -2000)
+    expired = timed(now, (-2000,), -2000)
+    # The second deletion of the expired batch shows that a whole round of retention has seen the other two.
+    for start, batches in ((1, (like_kafka_go, plausible, expired)), (2, (expired,) * 3)):
+        results = retaining.ask(produce_request("t", *batches), 12).responses[0].partition_responses
+        assert [code(result) for result in results] == ["NONE"] * 3
+        eventually(lambda start=start: list_offsets(retaining, "t", -2, -2, -2)[2][2] == start)
+    assert [result[2] for result in list_offsets(retaining, "t", -2, -2, -2)] == [0, 0, 2]
+    assert list_offsets(retaining, "t", now)[0][1:3] == (now + later, 0)

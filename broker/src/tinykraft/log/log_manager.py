@@ -495,14 +495,17 @@ class LogManager:
     ) -> None:
         """Delete expired segments, in time slices. `on_dropped` is called with each partition whose log start has moved."""
 
+        def drop(key: Key, partition_log: PartitionLog, now_ms: int) -> int:
+            return partition_log.apply_retention(now_ms, high_watermark_of(key), most=SEGMENTS_PER_STEP)
+
         def apply(key: Key, partition_log: PartitionLog) -> Iterator[None]:
             while key[0] != METADATA_TOPIC and self.logs.get(key) is partition_log:
                 now_ms = self._clock.wall_ms()
-                yield from partition_log.scan_expired(now_ms, most=SEGMENTS_PER_STEP)
-                if self.logs.get(key) is not partition_log:
-                    return
-                if not partition_log.apply_retention(now_ms, high_watermark_of(key), most=SEGMENTS_PER_STEP):
-                    return
+                # Delete what needs no reading first, since a full disk may be waiting for it.
+                if not drop(key, partition_log, now_ms):
+                    yield from partition_log.scan_expired(now_ms, most=SEGMENTS_PER_STEP)
+                    if self.logs.get(key) is not partition_log or not drop(key, partition_log, now_ms):
+                        return
                 on_dropped(key)
                 yield
 
