@@ -7,7 +7,6 @@ does: `send` returns how many fit, and `when_ready` calls back when there is roo
 
 import asyncio
 import contextlib
-import os
 import random
 import time
 from collections.abc import Callable, Iterator
@@ -20,6 +19,7 @@ from tinykraft.network.port import Network
 from tinykraft.network.real import RealNetwork
 from tinykraft.network.simulated import SimulatedNetwork, Wires
 from tinykraft.node.runtime import new_loop
+from tinykraft.storage.system_calls import pread
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 30.0
@@ -154,7 +154,7 @@ class SmallFile:
         self._file = path.open("rb", buffering=0)
 
     def pread(self, length: int, position: int) -> bytes:
-        return os.pread(self.fileno(), length, position)
+        return pread(self.fileno(), length, position)
 
     def fileno(self) -> int:
         return self._file.fileno()

@@ -180,7 +180,7 @@ def test_missing_path_raises_file_not_found(implementation: Implementation) -> N
 
 def test_directory_and_file_cannot_take_each_others_place(implementation: Implementation) -> None:
     implementation.storage.make_directory(implementation.path("d"))
-    with pytest.raises(IsADirectoryError):
+    with pytest.raises((IsADirectoryError, PermissionError)):  # The second is what Windows reports.
         implementation.storage.open(implementation.path("d"))
     implementation.storage.open(implementation.path("f")).close()
     with pytest.raises(FileExistsError):

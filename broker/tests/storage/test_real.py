@@ -167,7 +167,6 @@ def test_fsync_without_a_descriptor_closes_its_file_generator(
     assert [error and error.errno for error in responses] == [errno.EMFILE]
 
 
-@posix_only
 def test_a_directory_that_is_gone_is_reported_by_the_callback(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path
 ) -> None:

@@ -16,10 +16,11 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import ClassVar, TypeVar
 
 from tinykraft.metrics import Summary
-from tinykraft.storage import page_cache
+from tinykraft.storage import page_cache, system_calls
 from tinykraft.storage.port import Buffer, File, FsyncError, Fsyncs, Lane, OnDone, ReadError
 from tinykraft.storage.system_calls import OPEN_FLAGS, WINDOWS, lock_byte, native_path, pread, pwrite, retry_while_in_use
 from tinykraft.storage.worker import Worker
@@ -75,6 +76,13 @@ def descriptor_limit() -> int:
 
 def _open(path: str, flags: int) -> int:
     return retry_while_in_use(os.open, native_path(path), flags | OPEN_FLAGS, 0o644)
+
+
+def _open_for_fsync(path: str) -> int:
+    """On Windows, a directory has no descriptor, and a file must be open for writing."""
+    if not WINDOWS:
+        return _open(path, os.O_RDONLY)
+    return _CLOSED if os.path.isdir(native_path(path)) else _open(path, os.O_RDWR)
 
 
 class RealFile:
@@ -335,14 +343,11 @@ class RealStorage:
 
     @staticmethod
     def _fsync_path(path: str) -> None:
-        # Windows cannot fsync a directory, as in Kafka, and fsyncs a file only if it is open for writing.
-        if WINDOWS and os.path.isdir(native_path(path)):
-            return
-        descriptor = _open(path, os.O_RDWR if WINDOWS else os.O_RDONLY)
+        descriptor = _open_for_fsync(path)
         try:
             _fsync(descriptor, path)
         finally:
-            os.close(descriptor)
+            _close_all([(descriptor, path)])
 
     def space(self, path: str) -> tuple[int, int]:
         usage = shutil.disk_usage(native_path(path))
@@ -365,8 +370,8 @@ class RealStorage:
                 if not isinstance(file, RealFile):
                     raise TypeError(f"{file.path} was not opened by this storage")
                 descriptors.append((self._with_descriptor(file.duplicate), file.path))
-            for path in () if WINDOWS else directories:
-                descriptors.append((self._open(path, os.O_RDONLY), path))
+            for path in directories:
+                descriptors.append((self._with_descriptor(partial(_open_for_fsync, path)), path))
         except OSError as error:
             _close_all(descriptors)
             # Drop the traceback: its frames keep the generator `files` alive, and with it the file that it has open.
@@ -403,6 +408,8 @@ def _full_fsync(descriptor: int) -> None:
 
 
 def _fsync(descriptor: int, path: str) -> None:
+    if sys.platform == "win32" and descriptor == _CLOSED:
+        return system_calls.flush_directory(path)
     try:
         _full_fsync(descriptor)
     except OSError as error:
@@ -441,7 +448,8 @@ def _read_piece(descriptor: int, scratch: memoryview, position: int) -> int:
 
 def _close_all(descriptors: Sequence[tuple[int, str]]) -> None:
     for descriptor, _ in descriptors:
-        os.close(descriptor)
+        if descriptor != _CLOSED:
+            os.close(descriptor)
 
 
 class _Remover:

@@ -12,7 +12,7 @@ lane (an independent queue of fsyncs). Reads take `read_delay_ms` when the bytes
 written or read bytes stay in memory until `drop_caches`.
 
 Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves. Windows' rules
-for open files (see `port`) always apply. Windows has no documented fsync of a directory; the model assumes that it is as durable.
+for open files (see `port`) always apply.
 """
 
 import errno

@@ -23,6 +23,7 @@ EXTENDED_PREFIX = "\\\\?\\"
 _T = TypeVar("_T")
 
 if sys.platform == "win32":
+    import ctypes
     import msvcrt
 
     OPEN_FLAGS = os.O_BINARY  # Without it, each byte 0x0A is written as two.
@@ -45,6 +46,14 @@ if sys.platform == "win32":
     def unlock_byte(descriptor: int, position: int) -> None:
         os.lseek(descriptor, position, os.SEEK_SET)
         msvcrt.locking(descriptor, msvcrt.LK_UNLCK, 1)
+
+    def flush_directory(path: str) -> None:
+        """Make a directory's entries durable where that is possible. NTFS does it for a user who may write to the directory."""
+        kernel = ctypes.windll.kernel32
+        # GENERIC_WRITE, all three FILE_SHARE flags, OPEN_EXISTING, and FILE_FLAG_BACKUP_SEMANTICS, which opens a directory.
+        if (handle := kernel.CreateFileW(native_path(path), 0x40000000, 7, None, 3, 0x02000000, None)) != -1:
+            kernel.FlushFileBuffers(ctypes.c_void_p(handle))
+            kernel.CloseHandle(ctypes.c_void_p(handle))
 
 else:
     import fcntl
