@@ -75,7 +75,7 @@ class WindowsPython:
         """Start Wine's services without pipes. They keep the streams of the first program, whose output would never end."""
         quiet = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL, "env": self.environment}
         subprocess.run(["wineserver", f"-p{SERVER_LINGERS_S}"], **quiet, timeout=INSTALL_TIMEOUT_S, check=False)  # It may run.
-        subprocess.run(["wine", "winecfg", "-v", "win10"], **quiet, timeout=INSTALL_TIMEOUT_S, check=True)
+        subprocess.run(["wine", "cmd", "/c", "exit"], **quiet, timeout=INSTALL_TIMEOUT_S, check=True)
 
     def _install(self):
         if not (self._base / "python.exe").exists():
@@ -87,6 +87,7 @@ class WindowsPython:
         exports.write_text("EXPORTS ProcessPrng = advapi32.SystemFunction036\n")  # That is the name of RtlGenRandom.
         self._must("ld", "-mi386pep", "--shared", "--entry=0", exports, "-o", exports.with_suffix(".dll"))
         self._start_wine()
+        self._must("wine", "winecfg", "-v", "win10")
         self._must("wine", self._base / "python.exe", "-m", "venv", "--clear", "--without-pip", windows_path(self._venv))
         packages = self._venv / "Lib" / "site-packages"
         for_windows = ["--platform=win_amd64", f"--python-version={VERSION}", "--only-binary=:all:", f"--target={packages}"]

@@ -6,6 +6,7 @@ does: `send` returns how many fit, and `when_ready` calls back when there is roo
 """
 
 import asyncio
+import errno
 import contextlib
 import random
 import time
@@ -394,8 +395,9 @@ def test_a_closed_listener_leaves_its_connections_alone(implementation: Implemen
 
 def test_address_in_use_cannot_be_bound_again(implementation: Implementation) -> None:
     first = implementation.network.listen(HOST, 0, End)
-    with pytest.raises(OSError, match=f"cannot listen on {HOST}:{first.port}: Address already in use"):
+    with pytest.raises(OSError, match=f"cannot listen on {HOST}:{first.port}: [A-Z]") as caught:
         implementation.network.listen(HOST, first.port, End)
+    assert caught.value.errno == errno.EADDRINUSE
     second = implementation.network.listen(HOST, 0, End)
     assert first.port != second.port
     first.close()
