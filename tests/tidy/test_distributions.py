@@ -42,14 +42,14 @@ def declared(project: Path) -> list[str]:
 @pytest.mark.parametrize("project", [ROOT, *MEMBERS], ids=lambda path: str(path.relative_to(ROOT)))
 def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Path) -> None:
     ours = {canonicalize_name(manifest(distribution)["project"]["name"]) for distribution in (ROOT, *MEMBERS)}
-    lines = [line.partition("==") for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()]
-    pins = {canonicalize_name(name): version for name, _, version in lines}
+    lines = [line.partition(";")[0].partition("==") for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()]
     to_build = [] if project in OF_USERS else manifest(project)["build-system"]["requires"]
     for requirement in map(Requirement, declared(project) + to_build):
         name = canonicalize_name(requirement.name)
         assert name not in ours, f"pip would ask an index for {name}; name its path in [tool.bundle]"
         assert {specifier.operator for specifier in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
-        assert pins[name] in requirement.specifier
+        pins = [version for pinned, _, version in lines if canonicalize_name(pinned) == name]  # With markers there are several.
+        assert pins and all(pin in requirement.specifier for pin in pins)
 
 
 @pytest.mark.parametrize("member", sorted(set(MEMBERS) - OF_USERS), ids=lambda path: str(path.relative_to(ROOT)))
