@@ -65,6 +65,7 @@ def test_commands_can_be_copied_into_a_shell(drill: Drill) -> None:
             assert shlex.split(line)
             # A brace before a quote begins a JSON object; any other is a gap that was not filled.
             assert not re.search(r'{(?!")', line) and "broker-1:" not in line
+            assert "timeout" not in shlex.split(line), "macOS has no such program"
 
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)

@@ -93,6 +93,8 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
     lines = tuple(line.format(**placeholders) for line in drill.kafka)
     if where.container:
         lines = tuple(_in_container(line, where.container) for line in lines)
+    else:  # macOS has no `timeout`, but it has Perl. The alarm survives `exec`, and ends the tool as abruptly as SIGKILL.
+        lines = tuple(re.sub(r"^timeout (?:-s \w+ )?(\d+) ", r"perl -e 'alarm \1; exec @ARGV' ", line) for line in lines)
     kills_a_broker = any("{kill}" in line for line in drill.kafka)
     return (*lines, where.start) if kills_a_broker and where.start else lines
 
