@@ -83,7 +83,7 @@ def serve(session: pytest.Session, descriptor: int) -> None:
                 run_in_child(request, items, functions, writing)
             os.close(writing)
             os.waitpid(child, 0)
-            with contextlib.suppress(ProcessLookupError):
+            with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(child, signal.SIGKILL)  # whatever its tests have left running
             os.set_blocking(reading, False)
             print((os.read(reading, 65536) or b'{"outcome": "undecided"}').decode(), file=replies)
@@ -97,7 +97,8 @@ def run_in_child(request: dict[str, Any], items: dict[str, pytest.Item], functio
 
     try:
         os.setpgid(0, 0)
-        resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_BYTES, MEMORY_BYTES))
+        with contextlib.suppress(ValueError):  # macOS refuses this limit.
+            resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_BYTES, MEMORY_BYTES))
         signal.alarm(WALL_SECONDS)
         if "file" in request and not replace_code(request["file"], request["line"], functions):
             reply("needs import")

@@ -186,7 +186,8 @@ def end(run: Run) -> None:
     """Stop a suite's pytest process and everything that it started, if it is still running."""
     for number in (signal.SIGINT, signal.SIGKILL):  # SIGINT first, so that fixtures end what they started
         if run.process.poll() is None:
-            os.killpg(run.process.pid, number) if run.own_session else run.process.send_signal(number)
+            with contextlib.suppress(PermissionError):  # macOS answers EPERM for a group that has just exited.
+                os.killpg(run.process.pid, number) if run.own_session else run.process.send_signal(number)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 run.process.wait(END_SECONDS)
 

@@ -18,6 +18,7 @@ from pathlib import Path
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+from tinykraft_wire.macos import raise_open_files_limit
 
 from board_cli import __version__, hints
 from board_cli.deployment.containers import MARK, require_offered
@@ -289,6 +290,7 @@ SCRIPTS = {
 
 def main(argv: list[str] | None = None) -> int:
     guard_against_crash_at_exit()
+    raise_open_files_limit()
     words = sys.argv[1:] if argv is None else argv
     try:
         return _run([*words[1:], "--help"] if words[:1] == ["help"] else words)

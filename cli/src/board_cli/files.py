@@ -5,6 +5,8 @@ import os
 from functools import partial
 from pathlib import Path
 
+from tinykraft_wire.macos import full_fsync
+
 
 def write_atomically(path: Path, text: str, *, mode: int = 0o666) -> None:
     """Replace the file by way of a sibling with the suffix `.tmp`. The umask applies to `mode`. Raises OSError."""
@@ -13,7 +15,7 @@ def write_atomically(path: Path, text: str, *, mode: int = 0o666) -> None:
     with open(temporary, "x", encoding="utf-8", opener=partial(os.open, mode=mode)) as file:
         file.write(text)
         file.flush()
-        os.fsync(file.fileno())
+        full_fsync(file.fileno())
     temporary.replace(path)
     try:
         sync(path.parent)
@@ -26,6 +28,6 @@ def sync(path: Path) -> None:
     """Fsync a file or a directory. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        full_fsync(descriptor)
     finally:
         os.close(descriptor)

@@ -91,7 +91,7 @@ def _stat(pid: int, field: int) -> str:
 def _resume(pid: int, started: str) -> None:
     """Send SIGCONT, unless a different start time shows that another process has reused the pid."""
     if start_time(pid) == started:
-        with contextlib.suppress(ProcessLookupError):
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # Without /proc, the pid may be another user's by now.
             os.kill(pid, signal.SIGCONT)
 
 

@@ -6,8 +6,10 @@ also if the drill dies: the supervisor undoes what the journal lists, and a cont
 
 import contextlib
 import os
+import shutil
 import signal
 import socket
+import subprocess
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -114,6 +116,8 @@ class SupervisedProcesses:
 
 
 def has_open(pid: int, directory: Path) -> bool:
+    if not Path("/proc/self").exists() and (lsof := shutil.which("lsof")):  # as on macOS
+        return bool(subprocess.run([lsof, "-t", "-a", "-p", str(pid), "+d", directory], capture_output=True, check=False).stdout)
     for link in Path(f"/proc/{pid}/fd").glob("*"):
         try:
             if Path(os.readlink(link)).is_relative_to(directory):

@@ -67,7 +67,7 @@ class Child:
 
     def signal(self, number: int) -> None:
         if self.process is not None and self.process.poll() is None:
-            with contextlib.suppress(ProcessLookupError):
+            with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS answers EPERM for a group that has exited.
                 os.killpg(self.process.pid, number)
 
     def ends_within(self, seconds: float) -> bool:

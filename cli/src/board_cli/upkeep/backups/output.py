@@ -58,7 +58,7 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
 
             yield write
             file.flush()
-            os.fsync(descriptor)
+            sync(Path(draft))
             _give_name(draft, path)
     finally:
         Path(draft).unlink(missing_ok=True)

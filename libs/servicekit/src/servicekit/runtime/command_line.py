@@ -9,6 +9,7 @@ from importlib.util import find_spec
 from typing import Any
 
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
+from tinykraft_wire.macos import raise_open_files_limit
 
 from servicekit.runtime import heap
 
@@ -51,6 +52,7 @@ def main(settings_module: str) -> None:
     # Collecting all modules at exit would take a quarter of a short command's time.
     atexit.register(gc.freeze)
     guard_against_crash_at_exit()
+    raise_open_files_limit()
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()
     from django.core import management  # noqa: PLC0415 - with the new threshold

@@ -198,7 +198,8 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
             # Take the write lock at once: a transaction that reads first and writes later would fail instead of waiting.
             "transaction_mode": "IMMEDIATE",
             "timeout": SQLITE_TIMEOUT_SECONDS,
-            "init_command": "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA foreign_keys=ON; PRAGMA secure_delete=ON;",
+            "init_command": "PRAGMA fullfsync=ON; "  # Only macOS needs it, whose plain fsync stops at the drive's cache.
+            "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA foreign_keys=ON; PRAGMA secure_delete=ON;",
         },
     }
 

@@ -9,7 +9,8 @@ import selectors
 import socket
 import threading
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
 
 from django.conf import settings
 from django.db import Error, connection, connections
@@ -63,20 +64,25 @@ def _report(problems: Problems) -> dict[str, object]:
     return {"status": "unavailable" if problems else "ok", "problems": problems}
 
 
+class _Server(ThreadingTCPServer):
+    """It does not extend `HTTPServer`, whose reverse lookup of its address can take 35 s on macOS."""
+
+    allow_reuse_address = daemon_threads = True
+
+
 class HealthServer:
     """A worker's /livez and /readyz, in a thread of its own. `warnings` are shown, but leave the worker ready."""
 
     def __init__(self, host: str, port: int, check: Callable[[], Problems], warnings: Callable[[], Problems] = dict) -> None:
         handler = _handler(check, warnings)
-        self._server = ThreadingHTTPServer((host, port), handler)
-        self._server.daemon_threads = True
+        self._server = _Server((host, port), handler)
         self._server.timeout = 0  # `handle_request` must not wait for a client that has already left
         self._stopping, self._stopped = socket.socketpair()  # closing the first makes the second readable, and ends `_serve`
         self._thread = threading.Thread(target=self._serve, name="health", daemon=True)
 
     @property
     def port(self) -> int:
-        return self._server.server_port
+        return self._server.server_address[1]
 
     def start(self) -> None:
         self._thread.start()

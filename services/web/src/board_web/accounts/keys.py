@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from servicekit.rest.identity import KEY_VARIABLE, Caller, sign
 from servicekit.runtime import environment
+from tinykraft_wire.macos import full_fsync
 
 from board_web import deployment
 from board_web.accounts.models import User
@@ -101,5 +102,5 @@ def _write(path: Path, content: bytes, *, mode: int) -> None:
     with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
         file.write(content)
         file.flush()
-        os.fsync(file.fileno())
+        full_fsync(file.fileno())
     draft.replace(path)

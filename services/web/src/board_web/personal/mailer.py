@@ -4,6 +4,7 @@ import logging
 import quopri
 import smtplib
 import socket
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from email.errors import MessageError
@@ -30,6 +31,8 @@ __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "message_id
 log = logging.getLogger(__name__)
 LINE_MAX = 998  # The longest line of a mail (RFC 5322, 2.1.1).
 TEST_SECONDS = 20.0  # How long staff wait for a test message at most.
+if sys.platform == "darwin":  # Django looks up this machine's name before its first mail, which can take 35 s there.
+    DNS_NAME._fqdn = punycode(socket.gethostname())
 
 
 class Deferred(task_rows.TryAgain):

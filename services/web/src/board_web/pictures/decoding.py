@@ -12,7 +12,10 @@ import json
 import math
 import os
 import resource
+import signal
 import sys
+import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +29,7 @@ from board_web.pictures import mapped_pixels
 
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
+MEMORY_POLL_SECONDS = 0.01
 QUALITY = 85
 # A PNG above DRAWING_BYTES_FREE plus this much per pixel is probably a photo. It is stored as WebP, at a tenth of the size.
 DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
@@ -259,6 +263,13 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
     return {"size": frames[0].size, "ending": ENDINGS["WEBP"]}
 
 
+def _watch_memory() -> None:
+    """Kill this process when it has used MEMORY_BYTES. The decoders release the GIL, so this thread runs beside them."""
+    while resource.getrusage(resource.RUSAGE_SELF).ru_maxrss < MEMORY_BYTES:  # macOS counts in bytes.
+        time.sleep(MEMORY_POLL_SECONDS)
+    signal.raise_signal(signal.SIGKILL)
+
+
 def _restrain() -> None:
     """Limit this process's memory and CPU, lower its priority, and make it the first victim of Linux's OOM killer."""
     os.nice(5)
@@ -267,6 +278,8 @@ def _restrain() -> None:
     for name, limit in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
         with suppress(ValueError):  # the operator's limit is lower
             resource.setrlimit(name, (limit, limit))
+    if sys.platform == "darwin":  # macOS refuses or ignores RLIMIT_AS.
+        threading.Thread(target=_watch_memory, daemon=True).start()
     Image.MAX_IMAGE_PIXELS = None  # Pillow's own limit is below what phones produce. `_check_pixels` applies ours.
     # Raise the limit on one PNG text chunk to the limit on all of them, as drawing programs keep their whole document in one.
     PngImagePlugin.MAX_TEXT_CHUNK = PngImagePlugin.MAX_TEXT_MEMORY

@@ -11,6 +11,7 @@ from django.core.files.storage import FileSystemStorage
 from django.core.files.uploadedfile import UploadedFile
 from django.core.files.uploadhandler import FileUploadHandler
 from django.http.multipartparser import MultiPartParser
+from tinykraft_wire.macos import full_fsync
 
 from board_web.pictures import file_names
 
@@ -69,7 +70,7 @@ class DurableStorage(FileSystemStorage):
         for path in (root / saved, *(root / parent for parent in Path(saved).parents)):
             descriptor = os.open(path, os.O_RDONLY)
             try:
-                os.fsync(descriptor)
+                full_fsync(descriptor)
             finally:
                 os.close(descriptor)
         return saved

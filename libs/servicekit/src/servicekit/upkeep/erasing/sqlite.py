@@ -16,6 +16,8 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
+from tinykraft_wire.macos import full_fsync
+
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing import holders
 from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErased, wait_until
@@ -34,6 +36,7 @@ def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total:
     No other connection of this process may be open: closing any descriptor of a file drops all POSIX locks of the process.
     """
     with path.open("r+b") as file, closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
+        database.execute("PRAGMA fullfsync=ON")  # On macOS, a checkpoint is not durable without it.
         # With auto_vacuum there are pointer maps, which look like b-tree pages and would be damaged.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
             raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
@@ -70,7 +73,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
                 raise NotErased(f"{path} has {count} pages, and at most {PAGES_MAX} can be purged")
             for number in range(first, min(first + BATCH_PAGES, count)):
                 _zero_gap(descriptor, number * size, size)
-            os.fsync(descriptor)
+            full_fsync(descriptor)
             # This commit changes nothing, but makes other connections drop their cached pages, which still have the old bytes.
             database.execute(f"PRAGMA user_version = {_pragma(database, 'user_version')}")
     except sqlite3.OperationalError as error:
