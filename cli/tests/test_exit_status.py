@@ -17,7 +17,7 @@ libc.on_exit(libc.abort, None)
 """
 
 
-@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc has on_exit")
+@pytest.mark.skipif(sys.platform != "linux" or platform.libc_ver()[0] != "glibc", reason="only glibc has on_exit")
 @pytest.mark.parametrize(
     ("run", "status"),
     [

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from process_states import is_alive
 from simulation.oracle import InvariantBroken
 from simulation.scenario import Outcome, Scenario
 from simulation.workers import Report, Task, WorkerPool
@@ -151,15 +152,7 @@ def test_workers_exit_when_their_parent_process_is_killed() -> None:
         pids = [int(pid) for pid in process.stdout.readline().split()]
         assert len(pids) == 2
         process.kill()
-    wait_until(lambda: not any(is_running(pid) for pid in pids), "the workers to end")
-
-
-def is_running(pid: int) -> bool:
-    """Return whether a process exists and is not a zombie."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except OSError:
-        return False
+    wait_until(lambda: not any(is_alive(pid) for pid in pids), "the workers to end")
 
 
 def test_leaving_the_pool_kills_workers_with_unfinished_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

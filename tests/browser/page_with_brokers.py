@@ -7,10 +7,12 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import SimpleHTTPRequestHandler
 from pathlib import Path
 from queue import Queue
 from typing import Any
+
+from local_http import LocalHTTPServer
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILD_TIMEOUT_SECONDS = 600
@@ -74,7 +76,7 @@ def served(directory: Path) -> Iterator[tuple[str, "Queue[dict[str, str]]"]]:
     """Serve a directory. Yields its URL and a queue of the results that the test script posts."""
     reports: Queue[dict[str, str]] = Queue()
     handler = functools.partial(_Handler, directory=str(directory), reports=reports)
-    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+    with LocalHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}", reports
         server.shutdown()

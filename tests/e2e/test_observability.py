@@ -8,7 +8,7 @@ has to succeed, and returns its output.
 import re
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 import pytest
@@ -16,6 +16,7 @@ import requests
 import yaml
 from board_cli.services import ROOT
 from confluent_kafka import Producer
+from local_http import LocalHTTPServer
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from prometheus_client.parser import text_string_to_metric_families
 from running_board import EmbeddedBoard, embedded_board, given_board
@@ -40,7 +41,7 @@ class Export(BaseHTTPRequestHandler):
         pass
 
 
-class Collector(ThreadingHTTPServer):
+class Collector(LocalHTTPServer):
     """A fake OTLP collector that keeps the body of every export request."""
 
     request_queue_size = 64

@@ -7,6 +7,8 @@ the broker answers late (a JoinGroup, a Fetch) therefore delays no other.
 import asyncio
 import socket
 import struct
+import subprocess
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from uuid import UUID
@@ -122,6 +124,8 @@ def create_topics(broker: BrokerProcess, *names: str) -> dict[str, UUID]:
 
 
 def resident_bytes(pid: int) -> int:
+    if sys.platform == "darwin":
+        return int(subprocess.check_output(["ps", "-o", "rss=", "-p", str(pid)])) * 1024
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1]) * 1024

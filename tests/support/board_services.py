@@ -13,12 +13,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from board_events.fields import POST_TEXTS
 from board_rules.excerpts import first_picture
+from local_http import LocalHTTPServer
 from servicekit.envelope import format_time
 
 Json = dict[str, Any]
@@ -83,7 +84,7 @@ def writer_of(asked: Question) -> str:
     return asked.path.split("/")[3]
 
 
-class _Server(ThreadingHTTPServer):
+class _Server(LocalHTTPServer):
     # A page may call all services at once. With the default backlog of 5, the kernel drops connections, which then time out.
     request_queue_size = 128
 

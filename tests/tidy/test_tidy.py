@@ -52,6 +52,8 @@ SEAM = (
     "client/security.py",
     "client/access_tokens.py",
     "client/unsigned_tokens.py",
+    # The fsync and the limit on open files of the services and the command line. The broker has its own in its storage.
+    "macos.py",
     # A client's key stores (a broker reads its own through its storage), and the in-memory file from which OpenSSL takes a key.
     "tls/stores.py",
     "tls/contexts.py",

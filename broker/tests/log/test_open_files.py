@@ -86,6 +86,8 @@ def fail_to_append(file: LogFile, path: Path) -> None:
         os.pwrite(descriptor, b"".join(buffers)[:4], position)
         raise OSError(errno.ENOSPC, "No space left on device")
 
+    if not hasattr(os, "pwritev"):
+        pytest.skip("this system has no pwritev")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(os, "pwritev", partly)
         patch.setattr(os, "ftruncate", refuse)

@@ -8,6 +8,7 @@
 import asyncio
 import errno
 import socket
+import sys
 import threading
 from typing import Any
 
@@ -103,6 +104,7 @@ def test_a_name_server_that_hangs_holds_up_no_other_name(monkeypatch: pytest.Mon
     loop.close()
 
 
+@pytest.mark.skipif(sys.platform == "darwin", reason="macOS does not refuse a connection to 127.0.0.2, but lets it time out")
 def test_all_addresses_of_a_name_are_tried(monkeypatch: pytest.MonkeyPatch) -> None:
     # Only the second address has a listener.
     found = [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]

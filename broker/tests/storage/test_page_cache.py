@@ -21,6 +21,8 @@ SIZE = PAGES * mmap.PAGESIZE
 @pytest.fixture
 def file(tmp_path: Path) -> Iterator[RealFile]:
     """A file of which only pages 10 to 19 are cached."""
+    if not hasattr(os, "posix_fadvise"):
+        pytest.skip("this system cannot evict a file from the page cache")
     made = RealFile(str(tmp_path / "log"))
     made.append([random.randbytes(SIZE)])
     made.fsync()

@@ -28,11 +28,11 @@ class Implementation:
         self.run_one = run_one
 
     def evict(self, file: File) -> None:
-        """Evict a file from the page cache."""
+        """Evict a file from the page cache. On macOS, a real file stays there."""
         file.fsync()
         if isinstance(self.storage, SimulatedStorage):
             self.storage.drop_caches()
-        else:
+        elif hasattr(os, "posix_fadvise"):
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def path(self, name: str) -> str:
@@ -277,8 +277,8 @@ def test_cached_data_is_read_without_waiting(implementation: Implementation, mon
     assert file.pread_cached(300, len(content) - 10) == content[-10:]
     implementation.evict(file)
     if file.cached_bytes(1, 0):
-        pytest.skip("this file system is in memory itself")
-    monkeypatch.setattr(os, "preadv", preadv_of_a_slow_disk)
+        pytest.skip("the file cannot be evicted from the page cache")
+    monkeypatch.setattr(os, "preadv", preadv_of_a_slow_disk, raising=False)
     assert file.pread_cached(300, 1000) == b""
     monkeypatch.undo()
     responses: list[OSError | None] = []

@@ -27,6 +27,14 @@ if sys.platform != "win32":
 
 TIMEOUT_S = 30
 posix_only = pytest.mark.skipif(sys.platform == "win32", reason="it is about a call that Windows lacks")
+needs_pwritev = pytest.mark.skipif(not real.HAS_PWRITEV, reason="this system has no pwritev")
+
+
+@pytest.fixture(autouse=True)
+def plain_fsync(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The tests patch `os.fsync`, which the storage would not call on macOS."""
+    if sys.platform == "darwin":
+        monkeypatch.delattr(fcntl, "F_FULLFSYNC")
 
 
 @pytest.fixture
@@ -42,7 +50,7 @@ def storage(calls: "SimpleQueue[Callable[[], None]]") -> Iterator[RealStorage]:
     made.close()
 
 
-@posix_only
+@needs_pwritev
 def test_a_short_write_is_continued(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = storage.open(str(tmp_path / "log"))
     monkeypatch.setattr(os, "pwritev", lambda fd, buffers, position: os.pwrite(fd, b"".join(buffers)[:3], position))
@@ -60,7 +68,7 @@ def test_append_works_without_pwritev(storage: RealStorage, tmp_path: Path, monk
     file.close()
 
 
-@posix_only
+@needs_pwritev
 def test_a_full_disk_leaves_nothing_of_the_write(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "log"
     file = storage.open(str(path))
@@ -81,7 +89,7 @@ def test_a_full_disk_leaves_nothing_of_the_write(storage: RealStorage, tmp_path:
     file.close()
 
 
-@posix_only
+@needs_pwritev
 def test_a_tail_that_could_not_be_cut_off_is_never_read_and_cut_later(
     storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -179,13 +187,13 @@ def test_a_directory_that_is_gone_is_reported_by_the_callback(
 @posix_only
 def test_fsync_leaks_no_descriptor(storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path) -> None:
     file = storage.open(str(tmp_path / "log"))
-    before = len(os.listdir("/proc/self/fd"))
+    before = len(os.listdir("/dev/fd"))
     for _ in range(50):
         storage.fsync_soon([file], lambda error: None, [str(tmp_path)])
     storage.fsync_soon([file], lambda error: None, [str(tmp_path / "absent")])
     for _ in range(51):
         calls.get(timeout=TIMEOUT_S)()
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert len(os.listdir("/dev/fd")) == before
     file.close()
 
 

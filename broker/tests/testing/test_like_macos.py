@@ -1,6 +1,6 @@
 """Real clusters in processes that lack Linux's own calls. This tests the fallbacks; it does not replace a run on macOS.
 
-testdata/like_macos/sitecustomize.py, found through PYTHONPATH, makes each Python process look as it would on macOS. SCENARIO
+tests/support/like_macos, found through PYTHONPATH, makes each Python process look as it would on macOS. SCENARIO
 starts a cluster, checks that records survive a kill of their leader, prints the brokers' ports, and waits to be killed.
 """
 
@@ -11,6 +11,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+import macos_imitation
 import pytest
 
 TIMEOUT_S = 30
@@ -45,7 +46,7 @@ with Cluster(int(brokers), directory=directory, security=Security(protocol) if p
 @pytest.mark.parametrize(("brokers", "protocol"), [(3, ""), (1, "SSL")])
 def test_records_survive_a_kill_and_brokers_end_with_their_parent(tmp_path: Path, brokers: int, protocol: str) -> None:
     command = [sys.executable, "-c", SCENARIO, str(tmp_path), str(brokers), protocol]
-    environment = os.environ | {"PYTHONPATH": str(Path(__file__).parent / "testdata/like_macos")}
+    environment = os.environ | {"PYTHONPATH": str(macos_imitation.DIRECTORY)}
     with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as parent:
         ports = parent.stdout.readline().split()
         assert len(ports) == brokers

@@ -7,10 +7,11 @@ board, "5" an article, "6" a comment, and "7" the acting user.
 import json
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 from board_cli.clients.api import Board, NoResponse, Refused
+from local_http import LocalHTTPServer
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -46,7 +47,7 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def board() -> Iterator[Board]:
     Handler.seen, Handler.authorized = [], []
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    server = LocalHTTPServer(("127.0.0.1", 0), Handler)
     server.silence = threading.Event()  # type: ignore[attr-defined]
     thread = threading.Thread(target=server.serve_forever)
     thread.start()

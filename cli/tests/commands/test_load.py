@@ -106,6 +106,7 @@ def test_rejected_write_leaves_no_ledger_entry(worker: Worker) -> None:
     assert worker.metrics.refused == 1
 
 
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
 def test_ledger_write_error_stops_the_load(worker: Worker) -> None:
     worker.board = Accepting()  # type: ignore[assignment]
     worker.ledger = Ledger(Path("/dev/full"))

@@ -16,7 +16,13 @@ Children = dict[str, "subprocess.Popen[bytes]"]
 
 def became(child: "subprocess.Popen[bytes]", what: int) -> bool:
     """Wait until the child is stopped (WSTOPPED) or continued (WCONTINUED)."""
-    return os.waitid(os.P_PID, child.pid, what | os.WNOWAIT) is not None
+    return waitid(child, what | os.WNOWAIT) is not None
+
+
+def waitid(child: "subprocess.Popen[bytes]", options: int) -> object:
+    if not hasattr(os, "waitid"):
+        pytest.skip("on macOS, os.waitid needs Python 3.13")
+    return os.waitid(os.P_PID, child.pid, options)
 
 
 @pytest.fixture

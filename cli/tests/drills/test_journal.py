@@ -11,13 +11,14 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from board_cli.drills import journal
 from board_cli.drills.journal import Journal
 from board_cli.errors import CliError
 
-from .conftest import became
+from .conftest import became, waitid
 
 
 @pytest.fixture
@@ -50,7 +51,7 @@ def test_restore_ignores_a_process_that_reuses_the_pid(
         Journal(path).suspend(child.pid)
     assert became(child, os.WSTOPPED)
     journal.restore(path)
-    assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
+    assert waitid(child, os.WCONTINUED | os.WNOHANG) is None
     assert not path.exists()
 
 
@@ -62,7 +63,7 @@ def test_a_copy_of_the_directory_leaves_the_processes_of_the_original_alone(
     assert became(child, os.WSTOPPED)
     copy = shutil.copytree(tmp_path / "original", tmp_path / "copy") / "changes.json"
     journal.restore(copy)
-    assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
+    assert waitid(child, os.WCONTINUED | os.WNOHANG) is None
     assert not copy.exists()
     journal.restore((tmp_path / "original").rename(tmp_path / "renamed") / "changes.json")
     assert became(child, os.WCONTINUED)
@@ -72,7 +73,7 @@ def test_process_is_not_suspended_if_the_journal_cannot_be_written(tmp_path: Pat
     own = Journal(tmp_path / "no such directory" / "changes.json")
     with pytest.raises(CliError, match=r"changes.json cannot be written: No such file"):
         own.suspend(child.pid)
-    assert os.waitid(os.P_PID, child.pid, os.WSTOPPED | os.WNOHANG) is None
+    assert waitid(child, os.WSTOPPED | os.WNOHANG) is None
 
 
 def test_damaged_journal_counts_as_empty(tmp_path: Path) -> None:
@@ -81,3 +82,13 @@ def test_damaged_journal_counts_as_empty(tmp_path: Path) -> None:
     assert journal.held(path) == frozenset()
     journal.restore(path)
     assert not path.exists()
+
+
+def test_restore_ignores_a_pid_of_another_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without /proc there is no start time that would show the reuse of a pid."""
+    path = tmp_path / "changes.json"
+    path.write_text('{"suspended": {"4242": ""}, "held": []}')
+    monkeypatch.setattr(journal, "start_time", lambda pid: "")
+    monkeypatch.setattr(os, "kill", kill := Mock(side_effect=PermissionError))
+    journal.restore(path)
+    assert kill.called and not path.exists()

@@ -8,6 +8,7 @@ builds a Kafka record, whose key is a post's id. `FakeDrill` touches no broker.
 
 import json
 import os
+import shutil
 from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
@@ -39,6 +40,7 @@ def test_one_post_raises_if_the_consumer_never_learned_of_it() -> None:
         records.way_of_learning(called=False, reads_database=False, has_read_event=False)
 
 
+@pytest.mark.skipif(not os.path.exists("/proc/self") and not shutil.which("lsof"), reason="needs /proc or lsof")
 def test_has_open_detects_an_open_file_in_the_directory(tmp_path: Path) -> None:
     (tmp_path / "article").mkdir()
     with (tmp_path / "article" / "db.sqlite3").open("w"):

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from board_cli.deployment.layout import ProcessSpec
 from board_cli.processes.child import LOG_TAIL_LINES, Child
+from process_states import is_alive
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
@@ -60,12 +61,12 @@ def test_child_without_a_url_is_ready_when_its_port_is_open(tmp_path: Path) -> N
 def test_child_with_a_url_is_ready_only_on_a_success_status(tmp_path: Path, status: int, ready: bool) -> None:
     port = free_ports(1)[0]
     code = f"""
-import http.server, sys
+import http.server, socketserver, sys
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response({status} if self.path == "/readyz" else 404)
         self.end_headers()
-http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+socketserver.TCPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 """
     child = child_of(tmp_path, code, f"http://127.0.0.1:{port}/readyz", port)
     child.start()
@@ -102,10 +103,7 @@ def test_signal_reaches_the_childs_whole_process_group(tmp_path: Path) -> None:
     grandchild = int(child.log_path.read_text())
     child.signal(signal.SIGTERM)
     wait_until(child.end_of, "its end")
-    wait_until(
-        lambda: not Path(f"/proc/{grandchild}/cmdline").exists() or not Path(f"/proc/{grandchild}/cmdline").read_bytes(),
-        "the grandchild's end",
-    )
+    wait_until(lambda: not is_alive(grandchild), "the grandchild's end")
 
 
 def test_log_tail_is_limited_and_indented(tmp_path: Path) -> None:

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from board_cli.drills import journal
 from board_cli.drills.processes import ContainerLog
 from board_cli.errors import CliError
 from board_cli.processes import container_parent, parent_client
 from board_cli.processes.container_parent import HOLD, KILL, START, STATE, SUSPEND, TERMINATE, drills_are_on
 from board_cli.processes.parent_client import Parents
+from process_states import is_suspended
 from waiting import TIMEOUT_SECONDS, wait_until
 
 HOST = "127.0.0.1"
@@ -100,7 +100,7 @@ def test_a_child_that_dies_by_itself_ends_the_container_so_that_the_restart_poli
 def test_stopping_the_container_stops_even_a_suspended_child_gracefully(container):
     pid = container.pid
     with container.parents.lease(HOST, SUSPEND):
-        wait_until(lambda: journal.is_suspended(pid), "the suspended child")
+        wait_until(lambda: is_suspended(pid), "the suspended child")
         container.process.terminate()
         assert container.process.wait(TIMEOUT_SECONDS) == 7
 
@@ -127,8 +127,8 @@ def test_a_fault_ends_when_the_heartbeats_stop(tmp_path, monkeypatch):
 def test_a_suspended_child_continues_when_the_lease_ends(container):
     pid = container.pid
     with container.parents.lease(HOST, SUSPEND):
-        wait_until(lambda: journal.is_suspended(pid), "the suspended child")
-    wait_until(lambda: not journal.is_suspended(pid), "the running child")
+        wait_until(lambda: is_suspended(pid), "the suspended child")
+    wait_until(lambda: not is_suspended(pid), "the running child")
     assert container.pid == pid
 
 

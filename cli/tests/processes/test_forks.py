@@ -24,9 +24,8 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.processes.launching import Forked
 from board_cli.services import SERVICES
+from process_states import is_alive
 from waiting import wait_until
-
-from ..supervisor.supervised import is_alive
 
 # Python does not import colorsys by itself, so it shows that a process was forked. The second name only lengthens the server's
 # command line, which a fork overwrites with its own.
@@ -37,7 +36,8 @@ import json, os, random, signal, sys
 print(json.dumps({
     "name": __name__, "argv": sys.argv, "path": sys.path[0], "cwd": os.getcwd(), "word": os.environ.get("WORD"),
     "home": os.environ.get("HOME"), "stdin": sys.stdin.read(), "parent": os.getppid(), "leads": os.getsid(0) == os.getpid(),
-    "files": sorted(os.listdir("/proc/self/fd")), "shown": open("/proc/self/cmdline").read().rstrip("\\0"),
+    "files": sorted(os.listdir("/dev/fd")),
+    "shown": sys.platform == "linux" and open("/proc/self/cmdline").read().rstrip("\\0"),
     "sigterm": str(signal.getsignal(signal.SIGTERM)), "random": random.random(), "modules": list(sys.modules),
 }))
 """
@@ -83,6 +83,7 @@ def family(tmp_path: Path) -> Iterator[Family]:
         yield made
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a fork server")
 def test_forked_process_is_like_a_new_program_that_has_imported_the_modules(family: Family) -> None:
     spec = family.spec(SELF_PORTRAIT)
     program, first, second = family.portrait(replace(spec, forked=False)), family.portrait(spec), family.portrait(spec)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from board_cli.deployment.layout import CONTROL_PORT_OFFSET, Layout
 from board_cli.deployment.state import State, running_state
+from process_states import is_alive
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
@@ -58,14 +59,6 @@ class Supervised:
 
     def left_behind(self) -> list[int]:
         return [int(pid) for path in self.layout.data.glob("*.pids") for pid in path.read_text().split() if is_alive(int(pid))]
-
-
-def is_alive(pid: int) -> bool:
-    try:
-        # A zombie has ended; only its parent has not looked yet.
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except FileNotFoundError:
-        return False
 
 
 @contextmanager

@@ -20,9 +20,10 @@ import requests
 from board_cli.deployment.loopback import new_session
 from board_cli.drills import drill_lock
 from board_lessons.drills import DRILLS
+from process_states import is_alive, is_suspended
 from waiting import wait_until
 
-from .supervised import Supervised, is_alive, supervised_on
+from .supervised import Supervised, supervised_on
 
 DRILL = Path(__file__).with_name("fake_drill.py")
 DRILL_REQUEST = {"name": "popular-stops", "by": "minji"}
@@ -56,10 +57,6 @@ def ask(board: Supervised, method: str, order: object = None, **headers: str) ->
         url = f"http://127.0.0.1:{board.layout.control_port}/run"
         answer = session.request(method, url, json=order, headers={"Authorization": f"Bearer {token}", **headers}, timeout=30)
     return answer.status_code, answer.json()
-
-
-def is_suspended(pid: int) -> bool:
-    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"  # T is the state "stopped".
 
 
 def check_restored(board: Supervised) -> None:

@@ -138,7 +138,7 @@ class Project:
     def kill(self, *workers: subprocess.Popen[bytes]) -> None:
         """Kill workers and their children with SIGKILL."""
         for worker in workers:
-            with suppress(ProcessLookupError):
+            with suppress(ProcessLookupError, PermissionError):  # macOS answers EPERM for a group that has exited.
                 os.killpg(worker.pid, signal.SIGKILL)
         for worker in workers:
             worker.wait()

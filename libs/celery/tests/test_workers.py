@@ -101,8 +101,9 @@ def test_task_that_kills_its_process_is_dead_lettered_after_five_runs(project):
     assert Counter(project.names("began")) == {"poison": 5, "neighbour": 1}
 
 
-def test_worker_supports_retries_results_control_events_and_warm_shutdown(project):
-    (worker,) = project.workers(1, "--task-events", worker_prefetch_multiplier=3)
+@pytest.mark.parametrize("start_method", soak_after(1, ["fork", "spawn"]))  # On macOS, the pool spawns its processes.
+def test_worker_supports_retries_results_control_events_and_warm_shutdown(project, start_method):
+    (worker,) = project.workers(1, "--task-events", worker_prefetch_multiplier=3, worker_pool_start_method=start_method)
     control, events = project.app.control, []
     assert len(control.ping(limit=1, timeout=120)) == 1
     (stats,) = control.inspect(limit=1, timeout=120).stats().values()

@@ -170,6 +170,7 @@ def test_sqlite_takes_the_write_lock_at_once_and_waits_for_it(monkeypatch: pytes
     assert found["OPTIONS"]["timeout"] == 20
     assert "journal_mode=WAL" in found["OPTIONS"]["init_command"]
     assert "synchronous=" in found["OPTIONS"]["init_command"]
+    assert "fullfsync=ON" in found["OPTIONS"]["init_command"]
 
 
 def test_postgresql_url_is_split_into_django_settings(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,12 +3,13 @@
 import json
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
 import pytest
 from board_lessons.drills import DRILLS
+from local_http import LocalHTTPServer
 from tinykraft_cluster.values import Broker, Cluster, Partition
 
 from ..pages.conftest import guest, join, pytest_generate_tests
@@ -39,7 +40,7 @@ class ControlPort:
         self.refusal: str | None = None
         self.offered = list(DRILLS)
         self.orders: list[Json] = []
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
+        self._server = LocalHTTPServer(("127.0.0.1", 0), _handler(self))
         self._server.daemon_threads = True
         self.url = f"http://127.0.0.1:{self._server.server_port}"
         threading.Thread(target=self._server.serve_forever, args=(0.01,), daemon=True).start()

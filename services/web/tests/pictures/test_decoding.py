@@ -6,11 +6,16 @@ bytes, `exif(n)` is EXIF data with orientation n, and `SECRET` is a marker in it
 """
 
 import io
+import os
 import random
+import signal
 import struct
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
+import macos_imitation
 import pillow_heif
 import pytest
 from board_web import picture_sizes
@@ -80,10 +85,11 @@ def test_mapped_files_do_not_change_the_result(kind: str, mode: str, monkeypatch
     in_memory = convert(data, kind)
     monkeypatch.setattr(mapped_pixels, "MAPPED_BYTES_MIN", 1)
     assert convert(data, kind) == in_memory
-    monkeypatch.delattr("os.posix_fallocate")  # As on macOS.
+    monkeypatch.delattr("os.posix_fallocate", raising=False)  # As on macOS.
     assert convert(data, kind) == in_memory
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux maps images to files")
 @pytest.mark.parametrize(("free_bytes_min", "files"), [(0, 1), (1 << 62, 0)])
 def test_a_large_image_is_in_an_unnamed_file_unless_the_disk_is_full(
     free_bytes_min: int, files: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -96,6 +102,25 @@ def test_a_large_image_is_in_an_unnamed_file_unless_the_disk_is_full(
     assert mappings.read_text().count(str(tmp_path)) == files and not list(tmp_path.iterdir())
     del image
     assert str(tmp_path) not in mappings.read_text()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("side", "status"), [(100, 0), (6000, -signal.SIGKILL)])
+def test_on_macos_the_decoder_is_killed_when_it_takes_too_much_memory(side: int, status: int) -> None:
+    # Linux passes the peak memory of a process on through `exec`, but not through `fork`.
+    program = """
+import os, resource
+from board_web.pictures import decoding
+if child := os.fork():
+    print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+else:
+    decoding.MEMORY_BYTES = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss + (60 << 20)
+    decoding.main("PNG", *(str(os.open(os.devnull, os.O_WRONLY)) for _ in range(2)))
+"""
+    picture = encoded(Image.new("RGB", (side, side)), "PNG", compress_level=1)
+    environment = os.environ | {"PYTHONPATH": str(macos_imitation.DIRECTORY)}
+    done = subprocess.run([sys.executable, "-c", program], input=picture, env=environment, capture_output=True, check=True)
+    assert done.stdout.decode() == ('{"size": [100, 100], "ending": "png"}' if status == 0 else "") + f"{status}\n"
 
 
 def test_all_metadata_is_stripped() -> None:

@@ -104,7 +104,8 @@ def test_a_long_reader_is_waited_for_and_named(
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sqlite, "READERS_SECONDS", 0.0)
-        with pytest.raises(NotErased, match=f"held by process {reader.pid}: .*has been reading the database"):
+        holder = f"held by process {reader.pid}" if sys.platform == "linux" else ""  # Only Linux lists the locks.
+        with pytest.raises(NotErased, match=f"{holder}: .*has been reading the database"):
             sqlite.scrub(path)
     reader.communicate("")
     sqlite.scrub(path)

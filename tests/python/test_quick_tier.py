@@ -1,4 +1,4 @@
-"""`./board test` installs itself and passes on the newest Python that we support, in a fresh copy of this checkout.
+"""`./board test` installs itself and passes in a fresh copy of this checkout: on the newest Python, and with macOS imitated.
 
 `./board` is the project's launcher script, and `./board test` runs the quick tier, the fastest set of tests.
 `foreign_environment` is the environment without the variables that configure Python, pytest or this project.
@@ -10,9 +10,16 @@ import signal
 import subprocess
 
 import pytest
-from wheels import ROOT, foreign_environment, run
+from macos_imitation import imitate_in, needs_linux, noted
+from suites import SUITES
+from wheels import ROOT, foreign_environment, must, run
 
 NEWEST = "3.14"
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    return shutil.copytree(ROOT, tmp_path / "checkout", symlinks=True, ignore=ignored_by_git())
 
 
 @pytest.fixture
@@ -24,10 +31,24 @@ def newest_python():
 
 
 @pytest.mark.timeout(1800)
-def test_the_quick_tier_passes_on_the_newest_python(newest_python, tmp_path):
-    checkout, log = tmp_path / "checkout", tmp_path / "output.log"
-    shutil.copytree(ROOT, checkout, symlinks=True, ignore=ignored_by_git())
-    environment = foreign_environment() | {"PYTHON": newest_python}
+def test_the_quick_tier_passes_on_the_newest_python(newest_python, checkout):
+    run_quick_tier(checkout, PYTHON=newest_python)
+    assert run(checkout, checkout / ".venv/bin/python", "--version").stdout.startswith(f"Python {NEWEST}.")
+
+
+@needs_linux
+@pytest.mark.timeout(1800)
+def test_the_quick_tier_passes_with_macos_imitated(checkout, tmp_path_factory):
+    must(checkout, "./board", "help", "pictures")  # This installs what the tests need, which pip must do for Linux.
+    imitate_in(checkout / ".venv")
+    (temporary := checkout.parent / "tmp").symlink_to(tmp_path_factory.mktemp("private"))  # On macOS, /tmp and /var are links.
+    run_quick_tier(checkout, TMPDIR=str(temporary))
+    assert sum("'pytest'" in command for _pid, command in noted(checkout / ".venv", "started")) >= len(SUITES)
+    assert noted(checkout / ".venv", "reverse-lookup") == []
+
+
+def run_quick_tier(checkout, **variables):
+    log, environment = checkout.parent / "output.log", foreign_environment() | variables
     with log.open("wb") as output:
         process = subprocess.Popen(
             ["./board", "test"], cwd=checkout, env=environment, stdout=output, stderr=output, start_new_session=True
@@ -41,7 +62,6 @@ def test_the_quick_tier_passes_on_the_newest_python(newest_python, tmp_path):
     printed = log.read_text("utf-8", "replace")
     assert status == 0, printed[-20_000:]
     assert printed.endswith(" passed, 0 failed\n")
-    assert run(checkout, checkout / ".venv/bin/python", "--version").stdout.startswith(f"Python {NEWEST}.")
 
 
 def ignored_by_git():
