@@ -4,7 +4,6 @@ SQLite's own waiting writers retry after pauses, in no order, so at 50 writes a 
 the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own lock still applies.
 """
 
-import fcntl
 import math
 import os
 import threading
@@ -14,6 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
+from tinykraft_wire.client.file_lock import lock_file
 
 WAIT_SECONDS = 10.0  # The same as the lock timeout on PostgreSQL.
 
@@ -28,7 +28,7 @@ class _Queue:
     def lock(self, descriptor: int) -> bool:
         """Return whether the file was locked in time. Closing the file releases the lock, even if it was granted too late."""
         with suppress(BlockingIOError):
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(descriptor, wait=False)
             return True
         # Once one writer has timed out, the others fail at once, so that waiting writers cannot fill the server's thread pool.
         deadline = min(time.monotonic(), self._head_since) + WAIT_SECONDS
@@ -47,7 +47,7 @@ class _Queue:
 
     def _wait(self, duplicate: int) -> None:
         with suppress(OSError):
-            fcntl.flock(duplicate, fcntl.LOCK_EX)
+            lock_file(duplicate)
         os.close(duplicate)
         self._leave()
 

@@ -48,4 +48,4 @@ def _die(name: str) -> None:
                 file.write(name)
         except FileExistsError:
             return
-    os.kill(os.getpid(), signal.SIGKILL)
+    os.kill(os.getpid(), getattr(signal, "SIGKILL", signal.SIGTERM))  # On Windows, SIGTERM kills at once.

@@ -6,7 +6,9 @@ is abandoned, which is safe because its work can be repeated. One that fails end
 
 import logging
 import signal
+import sys
 import threading
+import time
 from argparse import ArgumentTypeError
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -86,8 +88,8 @@ class Worker:
 
     def run(self, host: str, port: int | None) -> int:
         """Run until SIGTERM, SIGINT, or the failure of a component; returns the exit status. Without a port, no health server."""
-        signal.signal(signal.SIGTERM, self._on_signal)
-        signal.signal(signal.SIGINT, self._on_signal)
+        for number in (signal.SIGTERM, signal.SIGINT, getattr(signal, "SIGBREAK", signal.SIGINT)):  # Ctrl-Break, on Windows
+            signal.signal(number, self._on_signal)
         with self.running(host, port):
             self.wait()
         return 1 if self._failed else 0
@@ -116,6 +118,8 @@ class Worker:
 
     def wait(self) -> None:
         """Block until the worker is told to stop, or one of its components has ended."""
+        while sys.platform == "win32" and not self._stop.is_set():  # There, Ctrl-C does not interrupt a wait for an event.
+            time.sleep(0.1)
         self._stop.wait()
 
     def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
