@@ -191,6 +191,7 @@ ALIASES = {
     "tinykraft.cli.transactions_admin": "tinykraft.cli.client.transactions_admin",
     "tinykraft.cli.wire": "tinykraft.cli.client.wire",
     "tinykraft.cli.acls:delete_acls": "tinykraft.cli.client.acls:delete_acls",
+    "tinykraft.cli.console_producer:READ_BYTES": "tinykraft.cli.streams:READ_BYTES",
     "tinykraft.cli.groups:COLUMN_WIDTH": "tinykraft.cli.commands.groups.groups:COLUMN_WIDTH",
     "tinykraft.cli.groups:NAME": "tinykraft.cli.commands.groups.groups:NAME",
     "tinykraft.cli.groups:TYPES": "tinykraft.cli.commands.groups.groups:TYPES",
@@ -294,4 +295,6 @@ ALIASES = {
     "tinykraft.server.connection:WAITING_BYTES_MIN": "tinykraft.server.connections.frames:WAITING_BYTES_MIN",
     "tinykraft.server.missing:CONSUMER_GROUPS": "tinykraft._retired:CONSUMER_GROUPS",
     "tinykraft.server.missing:SHARE_GROUPS": "tinykraft._retired:SHARE_GROUPS",
+    "tinykraft.testing.process:PAUSE_POLL_S": "tinykraft.testing.children:PAUSE_POLL_S",
+    "tinykraft.testing.process:PAUSE_TIMEOUT_S": "tinykraft.testing.children:PAUSE_TIMEOUT_S",
 }

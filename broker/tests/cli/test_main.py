@@ -67,6 +67,15 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
 
 
 @pytest.mark.full
+def test_redirected_output_is_utf_8_with_lf() -> None:
+    """On Windows, Python's own choice is CRLF and the locale's code page."""
+    command = [sys.executable, "-m", "tinykraft.cli.main"]
+    shown = subprocess.run([*command, "topics", "--help"], capture_output=True, timeout=60, check=True).stdout
+    assert "HOST:PORT[,…]".encode() in shown and b"\r" not in shown
+    assert "주문\n".encode() in subprocess.run([*command, "주문"], capture_output=True, timeout=60, check=False).stderr
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("topics", "--help"), ("random-uuid",)])
 def test_closed_standard_output_ends_the_command_silently(arguments: tuple[str, ...]) -> None:
     reading, writing = os.pipe()

@@ -5,7 +5,6 @@
 """
 
 import argparse
-import os
 import signal
 from pathlib import Path
 
@@ -61,16 +60,15 @@ def test_unexpected_exception_propagates() -> None:
         exit_status(ZeroDivisionError())
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGBREAK")])
 def test_signal_sets_the_exit_status_and_the_handler_is_restored(
     number: signal.Signals, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = signal.getsignal(number)
 
     def wait(options: argparse.Namespace) -> int:
-        os.kill(os.getpid(), number)
-        while True:
-            signal.pause()
+        signal.raise_signal(number)
+        return 0
 
     assert run(make_parser("tool", ""), [], wait) == 128 + number
     assert capsys.readouterr() == ("", "")
@@ -80,11 +78,10 @@ def test_signal_sets_the_exit_status_and_the_handler_is_restored(
 def test_signal_is_not_caught_by_except_exception() -> None:
     def wait(options: argparse.Namespace) -> int:
         try:
-            os.kill(os.getpid(), signal.SIGTERM)
-            while True:
-                signal.pause()
+            signal.raise_signal(signal.SIGTERM)
         except Exception:  # noqa: BLE001 - that is the point
-            return 0
+            return 1
+        return 0
 
     assert run(make_parser("tool", ""), [], wait) == 128 + signal.SIGTERM
 

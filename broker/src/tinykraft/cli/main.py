@@ -6,6 +6,7 @@ from contextlib import nullcontext
 
 from tinykraft import __version__
 from tinykraft.cli.fast_imports import fast_imports
+from tinykraft.cli.streams import prepare_output
 
 # The commands with their modules (below `tinykraft`) and summaries, grouped and ordered as `--help` shows them.
 GROUPS = {
@@ -50,6 +51,7 @@ COMMANDS = {name: summary for commands in GROUPS.values() for name, (_, summary)
 
 def main(argv: list[str] | None = None) -> int:
     """Run a command and return its exit status. If standard output is a closed pipe, exit silently with status 1."""
+    prepare_output()
     try:
         try:
             return _run(sys.argv[1:] if argv is None else argv)

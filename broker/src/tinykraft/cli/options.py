@@ -24,6 +24,7 @@ from tinykraft.cli.files import read_text
 DEFAULT_BOOTSTRAP = "localhost:9092"
 # As in a shell, a command that is killed by a signal exits with this status plus the signal's number.
 BY_SIGNAL = 128
+STOP_SIGNALS = [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGBREAK")]  # Ctrl-Break, on Windows
 # The Kafka client settings that every command accepts.
 COMMON_SETTINGS = frozenset({"client.id", "request.timeout.ms", "default.api.timeout.ms", "security.protocol"})
 SETTING_NAME = re.compile(r"[a-z.]+")
@@ -138,7 +139,7 @@ def ending_by_signal() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = {signal_number: signal.signal(signal_number, _end) for signal_number in (signal.SIGINT, signal.SIGTERM)}
+    before = {signal_number: signal.signal(signal_number, _end) for signal_number in STOP_SIGNALS}
     try:
         yield
     finally:

@@ -6,12 +6,14 @@ address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates
 returns an unused name. `free_address()` is an address where nothing listens.
 """
 
+import os
 import signal
 import subprocess
 import sys
 from collections.abc import Callable
 
 import pytest
+from interrupting import OWN_CONSOLE, SIGNALS, interrupt
 from tinykraft.cli.client.fetcher import FetcherSettings
 from tinykraft.cli.client.membership import MemberSettings
 from tinykraft.cli.commands.console.console_consumer import fetcher_settings, member_settings
@@ -182,13 +184,13 @@ def start(bootstrap: str, topic: str) -> Callable[..., "subprocess.Popen[bytes]"
     def start_consumer(*arguments: str) -> "subprocess.Popen[bytes]":
         command = [sys.executable, "-m", "tinykraft.cli.main", "console-consumer", "--bootstrap-server", bootstrap]
         read = ["--topic", topic, "--from-beginning", *arguments]
-        return subprocess.Popen([*command, *read], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        return subprocess.Popen([*command, *read], stdout=subprocess.PIPE, stderr=subprocess.PIPE, **OWN_CONSOLE)
 
     return start_consumer
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", SIGNALS)
 def test_signal_ends_the_consumer_after_committing_its_offsets(
     run: Run, topic: str, fresh: Fresh, start: Callable[..., "subprocess.Popen[bytes]"], number: signal.Signals
 ) -> None:
@@ -196,7 +198,7 @@ def test_signal_ends_the_consumer_after_committing_its_offsets(
     with start("--group", group) as process:
         assert process.stdout is not None
         assert [process.stdout.readline() for _ in range(5)] == [b"0\n", b"1\n", b"2\n", b"3\n", b"4\n"]
-        process.send_signal(number)
+        interrupt(process, number)
         out, err = process.communicate(timeout=60)
     assert (process.returncode, out, err) == (128 + number, b"", b"Processed a total of 5 messages\n")
     described = run("consumer-groups", "--describe", "--group", group)
@@ -240,6 +242,9 @@ def test_consumer_exits_when_its_output_is_closed(run: Run, topic: str, start: C
 @pytest.mark.parametrize("command", ["topics --list", "get-offsets", "consumer-groups --list --state"])
 def test_other_commands_also_exit_silently_on_a_broken_pipe(bootstrap: str, topic: str, command: str) -> None:
     """As in `tinykraft topics --list | head -1`, with a reader that is gone already."""
-    shell = f"{sys.executable} -m tinykraft.cli.main {command} --bootstrap-server {bootstrap} | true"
-    done = subprocess.run(["sh", "-c", shell], capture_output=True, check=False, timeout=60)
+    arguments = [sys.executable, "-m", "tinykraft.cli.main", *command.split(), "--bootstrap-server", bootstrap]
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as output:
+        done = subprocess.run(arguments, stdout=output, stderr=subprocess.PIPE, check=False, timeout=60)
     assert done.stderr == b""

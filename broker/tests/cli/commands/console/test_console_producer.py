@@ -7,15 +7,15 @@ returns an unused name. `free_address()` is an address where nothing listens. `g
 The Korean words (one, two, three) are only samples of non-ASCII text.
 """
 
-import fcntl
 import os
+import signal
 import subprocess
 import sys
-import termios
 import threading
 import time
 
 import pytest
+from interrupting import OWN_CONSOLE, interrupt
 from tinykraft.cli.client.sender import SenderSettings
 from tinykraft.cli.commands.console.console_producer import Lines, sender_settings
 from tinykraft.cli.failures import UsageError
@@ -23,6 +23,10 @@ from tinykraft.testing import BrokerThread
 
 from ...conftest import Fresh, MakeTopic, Run
 from ...fake_broker import free_address
+
+if sys.platform != "win32":
+    import fcntl
+    import termios
 
 
 def consume(run: Run, topic: str, count: int, *arguments: str) -> list[str]:
@@ -149,6 +153,7 @@ def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_t
 
 
 @pytest.mark.full
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows cannot look into a pipe while a read waits for it")
 def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
@@ -169,6 +174,17 @@ def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_to
     os.close(reading)
     os.close(writing)
     assert run("get-offsets", "--topic", topic).lines == [f"{topic}:0:1"]
+
+
+@pytest.mark.full
+def test_ctrl_c_ends_the_wait_for_input(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
+    topic = make_topic()
+    command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
+    with subprocess.Popen([*command, "--sync"], stdin=subprocess.PIPE, bufsize=0, **OWN_CONSOLE) as process:
+        process.stdin.write("하나\x1a\r\n".encode())  # In Windows' text mode, 0x1A would end the input.
+        assert consume(run, topic, 1) == ["하나\x1a"]
+        interrupt(process, signal.SIGINT)
+        assert process.wait(30) == 128 + signal.SIGINT
 
 
 def unread_bytes(descriptor: int) -> int:

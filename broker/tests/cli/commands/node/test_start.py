@@ -3,6 +3,7 @@
 `load_config(file, overrides)` merges the properties file (None for no file), the `KAFKA_*` variables and the `--override` values.
 """
 
+import re
 import signal
 import socket
 import subprocess
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import pytest
 import requests
+from interrupting import OWN_CONSOLE, SIGNALS, interrupt
 from tinykraft.cli.commands.node.start import _log_level, load_config, main
 from tinykraft.config import ConfigError
 
@@ -101,9 +103,8 @@ def test_port_in_use_is_reported_with_a_fix(tmp_path: Path) -> None:
         done = subprocess.run(start_command(tmp_path, address), capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1
     last = done.stderr.splitlines()[-1]
-    assert last.startswith(
-        f"tinykraft start: cannot listen on {address}: Address already in use; stop the process that uses it, or choose"
-    )
+    reason = ".+" if sys.platform == "win32" else "Address already in use"  # Windows says it in the user's language.
+    assert re.match(f"tinykraft start: cannot listen on {address}: {reason}; stop the process that uses it, or choose", last)
     assert "--override listeners=PLAINTEXT://127.0.0.1:18700,CONTROLLER://127.0.0.1:18701" in last
     assert "Traceback" not in done.stderr
 
@@ -119,13 +120,14 @@ def test_settings_without_effect_give_a_warning(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize("number", SIGNALS)
 def test_broker_prints_a_ready_line_and_stops_on_a_signal(tmp_path: Path, number: signal.Signals) -> None:
-    with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    command = start_command(tmp_path, "127.0.0.1:0")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **OWN_CONSOLE) as process:
         assert process.stdout is not None
         ready = process.stdout.readline().decode().split()
         assert (ready[0], ready[2:4]) == ("ready", ["node", "1"])
-        process.send_signal(number)
+        interrupt(process, number)
         assert process.communicate(timeout=60)[0] == b""
         assert process.returncode == 0
 
@@ -133,7 +135,7 @@ def test_broker_prints_a_ready_line_and_stops_on_a_signal(tmp_path: Path, number
 @pytest.mark.full
 def test_metrics_are_served_at_the_given_address(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--metrics", "127.0.0.1:0"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **OWN_CONSOLE) as process:
         assert process.stdout is not None
         assert process.stderr is not None
         url = next(line for line in process.stderr if "metrics are served at" in line).split()[-2]
@@ -144,7 +146,7 @@ def test_metrics_are_served_at_the_given_address(tmp_path: Path) -> None:
             assert session.get(url.removesuffix("metrics"), timeout=60).status_code == 404
         assert response.headers["Content-Type"] == "text/plain; version=0.0.4; charset=utf-8"
         assert ScrapedMetrics(response.text)["kafka_controller_kafkacontroller_activecontrollercount"] == 1
-        process.terminate()
+        interrupt(process)
         process.communicate(timeout=60)
         assert process.returncode == 0
 

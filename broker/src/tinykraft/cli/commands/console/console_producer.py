@@ -5,8 +5,6 @@ that could not be delivered are reported on standard error; the exit status is t
 """
 
 import argparse
-import os
-import select
 import sys
 import time
 
@@ -28,6 +26,7 @@ from tinykraft.cli.options import (
     reject_both_names,
     run,
 )
+from tinykraft.cli.streams import Input
 
 NAME = "console-producer"
 # Options that Kafka has renamed, as current name: older name. Either may be given, but not both.
@@ -45,21 +44,19 @@ AS_SETTINGS = {
 }
 KNOWN = frozenset({*AS_SETTINGS.values(), "delivery.timeout.ms", "enable.idempotence"})  # The supported producer properties.
 LINGER_MS = 1000  # The default of kafka-console-producer.sh. That of the Java producer itself is 5.
-READ_BYTES = 64 << 10
 
 
 class Lines:
     """Reads lines from a file descriptor as they arrive. As in Java, a line ends with LF, CR or CRLF, which is removed."""
 
     def __init__(self, descriptor: int) -> None:
-        self._descriptor = descriptor
+        self._input = Input(descriptor)
         self._rest = b""
 
     def read(self, timeout_s: float | None) -> list[bytes] | None:
         """Return the lines that arrive within the timeout (None waits indefinitely), or None at the end of the input."""
-        if not select.select([self._descriptor], [], [], timeout_s)[0]:
+        if (data := self._input.read(timeout_s)) is None:
             return []
-        data = os.read(self._descriptor, READ_BYTES)
         if not data:
             rest, self._rest = self._rest, b""
             return [rest.removesuffix(b"\r")] if rest else None
