@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from interrupting import is_running
 
 pytest_plugins = ["pytester"]
 pytestmark = pytest.mark.timeout(400)
@@ -76,7 +77,7 @@ def test_concurrent_sessions_have_separate_brokers(pytester: pytest.Pytester, mo
     for worker, (pid, _, directory) in (("gw0", first), ("gw1", second)):
         assert Path(directory).is_relative_to(pytester.path / worker)
         assert (Path(directory) / "broker.log").exists()
-        assert not Path(f"/proc/{pid}").exists(), "the broker outlived its session"
+        assert not is_running(pid), "the broker outlived its session"
 
 
 @pytest.mark.full

@@ -22,12 +22,14 @@ from typing import Any
 
 import pytest
 from confluent_kafka import KafkaError, Producer
+from interrupting import OWN_CONSOLE, WINDOWS, interrupt, is_running
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
 # With -P, as in the installed script, the working directory is not on the module path.
 COMMAND = [sys.executable, "-P", "-m", "tinykraft.cli.main", "test-cluster"]
 TIMEOUT_S = 120
+POSIX_SOAK = [pytest.mark.soak, pytest.mark.skipif(WINDOWS, reason="Windows cannot send this signal")]
 
 
 class Command:
@@ -79,15 +81,22 @@ def result_of(connection: http.client.HTTPConnection, status: int = 200) -> Any:
 def started(temporary: Path, *options: str, **arguments: object) -> Iterator[Command]:
     """Run the command with these options during the block, and then check that it has removed its data."""
     # The command must share the port reservations of the tests that run beside it.
-    ports = f"tinykraft-ports-{os.getuid()}"
-    (temporary / ports).symlink_to(Path(tempfile.gettempdir()) / ports)
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | arguments
+    ports = Path(tempfile.gettempdir()) / f"tinykraft-ports-{0 if WINDOWS else os.getuid()}"
+    if WINDOWS:  # A symbolic link needs a privilege there.
+        ports.touch()
+        (temporary / ports.name).hardlink_to(ports)
+    else:
+        (temporary / ports.name).symlink_to(ports)
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | OWN_CONSOLE | arguments
     environment = os.environ | {"TMPDIR": str(temporary)}
     with subprocess.Popen([*COMMAND, *options], **pipes, text=True, env=environment, start_new_session=True) as process:
         try:
             yield (command := Command(process, temporary))
         finally:
-            process.terminate()
+            if process.poll() is None:
+                interrupt(process)
+        if WINDOWS and process.stdout and not process.stdout.closed:
+            process.stdout.read()  # Ends when the process that cleans up after the command has exited too.
     assert not command.has_data()
 
 
@@ -227,7 +236,7 @@ def test_a_cluster_fails_over_and_grows(tmp_path: Path) -> None:
 
 def test_two_brokers_explain_why_they_do_not_fail_over(tmp_path: Path) -> None:
     with started(tmp_path, "--brokers=2", "--topic=orders") as call:
-        os.kill(call("GET /nodes")["nodes"][0]["pid"], signal.SIGKILL)
+        os.kill(call("GET /nodes")["nodes"][0]["pid"], signal.SIGTERM if WINDOWS else signal.SIGKILL)
         wait_until(lambda: call.states() == ["down", "running"], "node 1 has crashed")
         call("POST /nodes/1/pause", 409)
         assert "no majority of the controllers [1, 2]" in call("POST /wait-until-in-sync", 504, timeout_s=0)["error"]
@@ -293,29 +302,31 @@ def test_oauth_token_is_provided_for_clients_that_cannot_create_one(tmp_path: Pa
 
 
 @pytest.mark.parametrize(
-    "end", ["closed", "SIGINT", "SIGKILL", *(pytest.param(name, marks=pytest.mark.soak) for name in ("SIGTERM", "SIGHUP"))]
+    "end", ["closed", "SIGINT", "SIGKILL", *(pytest.param(name, marks=POSIX_SOAK) for name in ("SIGTERM", "SIGHUP"))]
 )
 def test_ending_the_command_cleans_up_despite_a_paused_node_and_a_waiting_call(tmp_path: Path, end: str) -> None:
     with started(tmp_path) as call:
         call("POST /nodes/1/pause")
         (node,) = call("GET /nodes")["nodes"]
-        (broker,) = call.nodes()
-        assert (node["state"], node["pid"]) == ("paused", int(broker.name))
+        assert node["state"] == "paused" and is_running(node["pid"])
+        assert WINDOWS or call.nodes() == [Path(f"/proc/{node['pid']}")]
         assert call.has_data()
         with closing(call.send("POST /wait-until-in-sync?timeout_s=3600")):
             if end == "closed":
                 call.process.stdin.close()
+            elif WINDOWS:
+                call.process.kill() if end == "SIGKILL" else interrupt(call.process)
             else:
                 os.killpg(call.process.pid, signal.Signals[end])
-            assert call.process.wait(TIMEOUT_S) == (-signal.SIGKILL if end == "SIGKILL" else 0)
+            assert call.process.wait(TIMEOUT_S) == (0 if end != "SIGKILL" else 1 if WINDOWS else -signal.SIGKILL)
             assert call.process.stdout.read() == ""
         assert end == "SIGKILL" or end in call.process.stderr.read()
-        assert not broker.exists()
+        assert not is_running(node["pid"])
 
 
 def test_signal_during_startup_leaves_no_process_or_file(tmp_path: Path) -> None:
     with started(tmp_path, "--brokers=3", "--ignore-stdin", stdin=subprocess.DEVNULL) as call:
-        wait_until(call.nodes, "a node's process exists")
+        wait_until(lambda: any(tmp_path.glob("*/*/broker.log")) if WINDOWS else call.nodes(), "a node's process exists")
         processes = call.nodes()
     assert call.process.returncode == 0
     assert not any(process.exists() for process in processes + call.nodes())

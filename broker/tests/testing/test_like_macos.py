@@ -43,6 +43,7 @@ with Cluster(int(brokers), directory=directory, security=Security(protocol) if p
 
 
 @pytest.mark.full
+@pytest.mark.skipif(sys.platform == "win32", reason="the imitation needs a POSIX system")
 @pytest.mark.parametrize(("brokers", "protocol"), [(3, ""), (1, "SSL")])
 def test_records_survive_a_kill_and_brokers_end_with_their_parent(tmp_path: Path, brokers: int, protocol: str) -> None:
     command = [sys.executable, "-c", SCENARIO, str(tmp_path), str(brokers), protocol]

@@ -1,8 +1,7 @@
 """Tests the reservation of free ports for test servers, within one process and between processes.
 
 `free_ports` tries up to TRIED `_candidates` between FIRST_PORT and the kernel's ephemeral range, which is for outgoing
-connections. `_own` has the ports that this process has reserved; emptying it makes the process forget them. `claim_all` reserves
-given ports.
+connections. `claim_all` reserves given ports.
 """
 
 import socket
@@ -24,6 +23,14 @@ def outgoing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return file
 
 
+def unreserved(count: int) -> list[int]:
+    """Return free ports that nobody has reserved."""
+    found = free_ports(count)
+    for port in found:
+        ports._release(port)
+    return found
+
+
 def test_ports_are_distinct_and_below_the_ephemeral_range(outgoing: Path) -> None:
     outgoing.write_text("32768\t60999\n")
     found = free_ports(50)
@@ -32,8 +39,7 @@ def test_ports_are_distinct_and_below_the_ephemeral_range(outgoing: Path) -> Non
 
 
 def test_port_in_use_is_skipped(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    taken, free = free_ports(2)
-    monkeypatch.setattr(ports, "_own", set())
+    taken, free = unreserved(2)
     with socket.create_server((HOST, taken)):
         monkeypatch.setattr(ports, "_candidates", lambda: iter([taken, free]))
         assert free_ports(1) == [free]
@@ -41,8 +47,7 @@ def test_port_in_use_is_skipped(outgoing: Path, monkeypatch: pytest.MonkeyPatch)
 
 def test_port_is_never_reserved_twice(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first server may not have started when the second asks."""
-    first, second = free_ports(2)
-    monkeypatch.setattr(ports, "_own", {first})
+    (first,), (second,) = free_ports(1), unreserved(1)
     monkeypatch.setattr(ports, "_candidates", lambda: iter([first, second]))
     assert free_ports(1) == [second]
 
@@ -53,8 +58,7 @@ def test_port_reserved_by_another_process_is_skipped_until_it_exits(outgoing: Pa
     with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as other:
         assert other.stdout is not None
         reserved = int(other.stdout.readline())
-        free = free_ports(1)[0]
-        monkeypatch.setattr(ports, "_own", set())
+        (free,) = unreserved(1)
         monkeypatch.setattr(ports, "_candidates", lambda: iter([reserved, free]))
         assert free_ports(1) == [free]
         other.communicate("\n")
@@ -77,13 +81,12 @@ def test_asking_for_too_many_ports_raises_os_error(outgoing: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_block_of_ports_is_reserved_whole_or_not_at_all_and_can_be_released(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_block_of_ports_is_reserved_whole_or_not_at_all_and_can_be_released() -> None:
     def is_free_for_others(port: int) -> bool:
         program = f"from tinykraft.testing.ports import claim; claim({port})"
         return subprocess.run([sys.executable, "-c", program], capture_output=True, check=False).returncode == 0
 
-    first, taken = free_ports(2)
-    monkeypatch.setattr(ports, "_own", {taken})
+    (taken,), (first,) = free_ports(1), unreserved(1)
     with pytest.raises(OSError, match="given away"):
         claim_all([first, taken])
     assert is_free_for_others(first)

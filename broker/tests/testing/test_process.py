@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from pathlib import Path
 
@@ -69,6 +70,22 @@ def test_full_disk_rejects_writes_until_it_is_freed() -> None:
 
 
 @pytest.mark.full
+def test_paused_broker_answers_only_after_resume_and_then_stops_cleanly() -> None:
+    with BrokerProcess() as broker, ThreadPoolExecutor() as pool:
+        broker.pause()
+        broker.pause()
+        created = pool.submit(create_topic, broker.bootstrap_servers, "t", 1, {})
+        assert not wait([created], 0.3).done
+        broker.resume()
+        assert created.result()
+        broker.pause()
+        broker.stop()
+        assert "INFO stopping" in broker.log_tail()
+    assert not broker.directory.exists()
+
+
+@pytest.mark.full
+@pytest.mark.skipif(sys.platform == "win32", reason="it forks; test_command.py kills a broker's parent on Windows too")
 def test_broker_exits_when_its_parent_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", PARENT_PROGRAM, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:
         assert starter.stdout is not None

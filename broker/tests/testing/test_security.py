@@ -6,6 +6,7 @@ record through one library.
 """
 
 import asyncio
+import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -86,7 +87,8 @@ def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: p
 def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
-        assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()  # Default passwords contain this word.
+        if sys.platform == "linux":
+            assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()  # The default passwords have this word.
         topic = new_topic(broker)
         broker.grant("guest", f"write topic {topic}")
         with pytest.raises(LookupError, match="in the words that granted it"):

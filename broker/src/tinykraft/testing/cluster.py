@@ -4,8 +4,6 @@ Every broker is a process with its own directory. With `partitionable`, the brok
 process (`testing.proxies`), so that their network can be cut in one direction or both. Clients always connect directly.
 """
 
-import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -314,11 +312,12 @@ class Cluster(Access):
     def _decommission(self, node_id: int) -> None:
         """Run `tinykraft decommission`, which moves a broker's replicas away, and unregisters it if it is down."""
         command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
-        with tempfile.NamedTemporaryFile(dir=self.directory, buffering=0) as properties:
+        with tempfile.TemporaryDirectory(dir=self.directory) as directory:
+            properties = Path(directory, "client.properties")
             # Requests with this client id are neither recorded nor hit by the test's faults.
-            properties.write(render_properties(self.client().java | {"client.id": CLIENT_ID}).encode())
-            command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={properties.name}"]
-            result = subprocess.run(command, capture_output=True, text=True, check=False)
+            properties.write_bytes(render_properties(self.client().java | {"client.id": CLIENT_ID}).encode())
+            command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={properties}"]
+            result = subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
         if result.returncode:
             raise RuntimeError(result.stderr.strip().rpartition("\n")[2])  # the last line
 
@@ -359,7 +358,7 @@ class Cluster(Access):
     def kill(self, *node_ids: int) -> None:
         """Kill these brokers with SIGKILL, as nearly at the same moment as possible, and wait until they are gone."""
         for node_id in node_ids:
-            os.kill(self.brokers[node_id].pid, signal.SIGKILL)
+            self.brokers[node_id]._started_process().kill()
         for node_id in node_ids:
             self.brokers[node_id].kill()
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from tinykraft.log.disk_reserve import RESERVE_FILE
 from tinykraft.storage.port import Buffer
 from tinykraft.storage.real import RealFile, RealStorage
+from tinykraft.storage.system_calls import OPEN_FLAGS, pwrite
 
 BLOCK_BYTES = 4096
 
@@ -24,9 +25,9 @@ BLOCK_BYTES = 4096
 def throw_switch(path: Path, *, full: bool) -> None:
     """Set the switch in the file at `path`, creating it if needed. The file is never truncated, since it may be mapped."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
     try:
-        os.pwrite(descriptor, bytes([full]), 0)
+        pwrite(descriptor, bytes([full]), 0)
     finally:
         os.close(descriptor)
 
@@ -35,7 +36,7 @@ class Switch:
     """Reads the switch in a file that `throw_switch` has created, through a memory map."""
 
     def __init__(self, path: str) -> None:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        descriptor = os.open(path, os.O_RDONLY | OPEN_FLAGS)
         try:
             self._byte = mmap.mmap(descriptor, 1, access=mmap.ACCESS_READ)
         finally:
@@ -45,6 +46,9 @@ class Switch:
     @property
     def full(self) -> bool:
         return self._byte[0] != 0
+
+    def close(self) -> None:
+        self._byte.close()
 
     def allocate(self, blocks: int, path: str) -> None:
         """Take blocks for the file at `path`. Raises OSError (ENOSPC) if the disk is full and has too few."""

@@ -5,16 +5,18 @@ other test runs from taking a port until this process releases it or exits.
 """
 
 import errno
-import fcntl
 import os
 import socket
 import tempfile
+import threading
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
 from functools import cache
 from pathlib import Path
 from random import SystemRandom
 
+from tinykraft.network.real import reuse_address
+from tinykraft.storage.system_calls import lock_byte, unlock_byte
 from tinykraft.testing.settings import HOST
 
 FIRST_PORT = 15_000
@@ -25,6 +27,7 @@ OUTGOING_BY_DEFAULT = 49_152
 TRIED = 300
 # The ports that this process has reserved. The lock only excludes other processes, and a server may not be listening yet.
 _own: set[int] = set()
+_locking = threading.Lock()  # On Windows, locking a byte moves the offset of the shared descriptor.
 
 
 def free_ports(count: int) -> list[int]:
@@ -40,16 +43,16 @@ def free_ports(count: int) -> list[int]:
 
 def claim(port: int) -> int:
     """Reserve a port for this process and return it; 0 lets the kernel choose. Raises OSError if it is reserved or in use."""
-    with socket.socket() as probe:
+    with _locking, socket.socket() as probe:
         # Bind as a server does, so that lingering connections of a killed server do not count.
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reuse_address(probe)
         probe.bind((HOST, port))
         probe.listen()
         chosen = int(probe.getsockname()[1])
-        fcntl.lockf(_lock_file(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, chosen)  # Locks the one byte whose offset is the port number.
-    if chosen in _own:
-        raise OSError(errno.EADDRINUSE, f"port {chosen} was given away before")
-    _own.add(chosen)
+        if chosen in _own:
+            raise OSError(errno.EADDRINUSE, f"port {chosen} was given away before")
+        lock_byte(_lock_file(), chosen)  # Locks the one byte whose offset is the port number.
+        _own.add(chosen)
     return chosen
 
 
@@ -62,14 +65,16 @@ def claim_all(ports: Iterable[int]) -> ExitStack:
 
 
 def _release(port: int) -> None:
-    fcntl.lockf(_lock_file(), fcntl.LOCK_UN, 1, port)
-    _own.discard(port)
+    with _locking:
+        unlock_byte(_lock_file(), port)
+        _own.discard(port)
 
 
 @cache
 def _lock_file() -> int:
     """Return the lock file, in which each port has one byte. It is never closed, since that would release all our locks."""
-    return os.open(Path(tempfile.gettempdir()) / f"tinykraft-ports-{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
+    user = getattr(os, "getuid", lambda: 0)()  # On Windows, each user has a temporary directory.
+    return os.open(Path(tempfile.gettempdir()) / f"tinykraft-ports-{user}", os.O_RDWR | os.O_CREAT, 0o600)
 
 
 def _candidates() -> Iterator[int]:

@@ -2,17 +2,15 @@
 
 import json
 import os
-import signal
 import subprocess
-import sys
 import tempfile
 import threading
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import TracebackType
 
 from tinykraft.config.unknown import show_ignored
+from tinykraft.testing import children
 from tinykraft.testing.access import Access
 from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
@@ -20,14 +18,11 @@ from tinykraft.testing.faults.table import FaultTable
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials, Security
 from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
-from tinykraft.testing.waiting import wait_until
 
 # Environment variables that configure a broker. They are not passed on, since every broker would get the same values.
 MEANT_FOR_OTHERS = ("KAFKA_", "CLUSTER_ID", "TINYKRAFT_METRICS")
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
-PAUSE_TIMEOUT_S = 2.0
-PAUSE_POLL_S = 0.001
 LOG_LINES_SHOWN = 40
 
 
@@ -125,14 +120,13 @@ class BrokerProcess(Access):
             self.free_disk()
         if self.credentials is not None:
             self.credentials.format(self.settings, self._cluster_id)
-        command = [sys.executable, "-m", "tinykraft.testing.start", str(self._disk_switch), str(os.getpid())]
-        command.append(str(self._faults_directory))
+        command = ["-m", "tinykraft.testing.start", str(self._disk_switch), str(os.getpid()), str(self._faults_directory)]
         environment = {name: value for name, value in os.environ.items() if not name.startswith(MEANT_FOR_OTHERS)}
         environment[SETTINGS_VARIABLE] = json.dumps([f"{name}={value}" for name, value in self.settings.items()])
         if self._cluster_id is not None:
             environment["CLUSTER_ID"] = self._cluster_id
         with self.log_path.open("a", encoding="utf-8") as output:
-            self._process = process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=output, env=environment, text=True)
+            self._process = process = children.start_python(command, environment, stdout=subprocess.PIPE, stderr=output)
         self.port = self._ready_port(process)
         try:
             self._grant_first_rights()  # Creates the ACLs that `security` asks for, at the first start only.
@@ -151,7 +145,7 @@ class BrokerProcess(Access):
         if not line.startswith("ready "):
             process.kill()
             process.wait()
-            process.stdout.close()
+            children.close_pipes(process)
             raise RuntimeError(f"the broker did not start; the end of its log:\n{self.log_tail()}")
         first_address = line.split()[1].split(",")[0]  # The line begins "ready HOST:PORT[,HOST:PORT...]".
         return int(first_address.rpartition(":")[2])
@@ -162,28 +156,25 @@ class BrokerProcess(Access):
 
     def stop(self) -> None:
         """Stop the broker with SIGTERM and wait. If it takes more than 30 seconds, kill it and raise RuntimeError."""
-        self._end(signal.SIGTERM)
+        self._end(children.ask_to_stop)
 
     def kill(self) -> None:
         """Kill the broker with SIGKILL, so that it closes nothing, and wait until it is gone."""
-        self._end(signal.SIGKILL)
+        self._end(subprocess.Popen.kill)
 
     def pause(self) -> None:
         """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
         # Hold the shared file lock of fault injection until the broker has stopped, or it could freeze while holding that lock.
         with self._pausing, FaultTable(self._faults_directory).rules():
             process, was_paused = self._started_process(), self.paused
-            process.send_signal(signal.SIGSTOP)
             self._paused = process
-            flags = os.WUNTRACED | os.WNOHANG  # With these, waitpid returns pid 0 until the stop, which it reports only once.
-            with suppress(ChildProcessError, TimeoutError):
-                wait_until(lambda: was_paused or os.waitpid(process.pid, flags)[0], "not stopped", PAUSE_TIMEOUT_S, PAUSE_POLL_S)
+            children.pause(process, was_paused=was_paused)
 
     def resume(self) -> None:
         """Continue a paused broker with SIGCONT. This is harmless if it is running or has ended."""
         with self._pausing:
             if (process := self._process) is not None:
-                process.send_signal(signal.SIGCONT)
+                children.resume(process)
             self._paused = None
 
     def faults(self) -> Faults:
@@ -205,10 +196,10 @@ class BrokerProcess(Access):
         if not self.running:
             self.start()
 
-    def _end(self, number: signal.Signals) -> None:
+    def _end(self, end: Callable[[subprocess.Popen[str]], None]) -> None:
         if (process := self._process) is None:
             return
-        process.send_signal(number)
+        end(process)
         self.resume()  # A paused process cannot handle SIGTERM.
         try:
             process.wait(STOP_TIMEOUT_S)
@@ -222,5 +213,4 @@ class BrokerProcess(Access):
             # The process is forgotten only now, so that another thread can kill a broker that is slow to stop.
             if self._process is process:
                 self._process = None
-            assert process.stdout is not None
-            process.stdout.close()
+            children.close_pipes(process)

@@ -6,11 +6,13 @@ While a route is cut, its data and new connections stall without an error. If th
 import asyncio
 import contextlib
 import socket
+import sys
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
+from tinykraft.network.windows_loop import WindowsLoop
 from tinykraft.testing.settings import HOST
 
 CHUNK_BYTES = 256 * 1024
@@ -36,7 +38,7 @@ class Proxies:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._stop: asyncio.Event | None = None
         self._ready = threading.Event()
-        self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), name="proxies", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="proxies", daemon=True)
 
     def add(self, source: int, target: int, target_port: int) -> int:
         """Add a proxy through which `source` reaches `target_port` of `target`, and return the proxy's port."""
@@ -75,6 +77,10 @@ class Proxies:
         assert self._loop is not None
         self._loop.call_soon_threadsafe(run)
         done.wait(START_TIMEOUT_S)
+
+    def _run(self) -> None:
+        with asyncio.Runner(loop_factory=WindowsLoop if sys.platform == "win32" else None) as runner:
+            runner.run(self._serve())
 
     async def _serve(self) -> None:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()

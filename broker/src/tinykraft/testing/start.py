@@ -9,6 +9,7 @@ import asyncio
 import json
 import logging
 import os
+import signal
 import sys
 import threading
 import time
@@ -18,6 +19,7 @@ from tinykraft.cli.fast_imports import fast_imports
 
 with fast_imports():  # Pauses garbage collection, to start faster.
     from tinykraft.cli.commands.node import start
+    from tinykraft.cli.streams import Input
     from tinykraft.clock.randomness import Randomness
     from tinykraft.clock.real import RealClock
     from tinykraft.network.real import RealNetwork
@@ -51,10 +53,14 @@ def _end_with(parent: int) -> None:
     Polling the parent's id works on every system. A pipe would stay open in other children that the parent has forked, and
     Linux's PR_SET_PDEATHSIG fires when the parent's thread ends.
     """
-    while os.getppid() == parent:
-        time.sleep(PARENT_POLL_S)
-    log.warning("process %s, which started this broker, has ended; stopping the broker", parent)
-    os._exit(1)
+    if sys.platform == "win32":  # The parent's id never changes there. It closes the standard input in place of SIGTERM.
+        Input(0).read(None)
+        signal.raise_signal(signal.SIGTERM)
+    else:
+        while os.getppid() == parent:
+            time.sleep(PARENT_POLL_S)
+        log.warning("process %s, which started this broker, has ended; stopping the broker", parent)
+        os._exit(1)
 
 
 if __name__ == "__main__":

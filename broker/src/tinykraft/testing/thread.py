@@ -4,6 +4,7 @@ import asyncio
 import tempfile
 import threading
 from collections.abc import Mapping
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
@@ -11,7 +12,7 @@ from types import TracebackType
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
 from tinykraft.config.unknown import show_ignored
-from tinykraft.node.broker import Broker, World
+from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import real_world, run_loop, serve
 from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
@@ -90,10 +91,6 @@ class BrokerThread(Access):
         """Return a context manager in which the test can make the broker fail, delay or drop client requests."""
         return Faults(self._faults_directory)
 
-    def _world(self, loop: asyncio.AbstractEventLoop) -> World:
-        """Return the broker's real clock, disk and network, with the hook that injects faults into requests."""
-        return replace(real_world(loop), intercept=Interceptor(self._faults_directory))
-
     def _run(self) -> None:
         try:
             run_loop(self._serve())
@@ -103,7 +100,9 @@ class BrokerThread(Access):
 
     async def _serve(self) -> None:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
-        await serve(self._config, None, self._on_ready, self._stop, self._world)
+        hook = Interceptor(self._faults_directory)  # It injects the faults into requests.
+        with closing(hook.switch):
+            await serve(self._config, None, self._on_ready, self._stop, lambda loop: replace(real_world(loop), intercept=hook))
 
     def _on_ready(self, broker: Broker) -> None:
         self._bootstrap_servers = broker.bootstrap_servers

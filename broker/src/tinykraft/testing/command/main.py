@@ -6,13 +6,19 @@ injects faults. `curl -H "Authorization: Bearer TOKEN" CONTROL_URL` lists its ca
 
 import argparse
 import re
+import sys
 from typing import Any
 
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.options import Parser, at_least
 from tinykraft.testing.command import worker
-from tinykraft.testing.command.supervisor import PROGRAM, say, supervise
+from tinykraft.testing.command.supervisor import PROGRAM, say
 from tinykraft.testing.security import MECHANISMS, PROTOCOLS
+
+if sys.platform == "win32":
+    from tinykraft.testing.command.windows import supervise
+else:
+    from tinykraft.testing.command.supervisor import supervise
 
 TOPIC_FORM = "NAME[:PARTITIONS[:REPLICAS]][:KEY=VALUE]..."
 

@@ -17,9 +17,11 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 PROGRAM = "tinykraft test-cluster"
-SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
+SIGNALS = tuple(number for number in signal.Signals if number.name in ("SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"))
+EMPTY_INPUT = "its standard input is empty; give it a pipe that stays open, or use --ignore-stdin"
 STDIN, STDERR = 0, 2
 READ_BYTES = 65536
 POLL_S = 0.1
@@ -33,6 +35,19 @@ def say(text: str) -> None:
     """Write a line to standard error, unless its reader has gone."""
     with suppress(OSError):
         os.write(STDERR, f"{PROGRAM}: {text}\n".encode(errors="replace"))
+
+
+def remove_directory(directory: Path) -> None:
+    # Retry, because a dying node may still create a file on systems where `_adopt_orphans` does not work.
+    for _ in range(REMOVAL_TRIES):
+        shutil.rmtree(directory, ignore_errors=True)
+        if not directory.exists():
+            return
+        time.sleep(POLL_S)
+    shutil.rmtree(directory)
+
+
+assert sys.platform != "win32" or not TYPE_CHECKING  # Tells mypy that the rest is not for Windows, which uses `windows`.
 
 
 def supervise(start: Start, *, watch_stdin: bool) -> int:
@@ -67,7 +82,7 @@ def supervise(start: Start, *, watch_stdin: bool) -> int:
         if os.waitpid(pid, 0)[1]:  # The supervisor's exit status is not 0.
             return 1
     # `reasons` is still empty if stdin was at EOF from the start. Otherwise the earlier reason is printed instead of this one.
-    reasons.append("its standard input is empty; give it a pipe that stays open, or use --ignore-stdin")
+    reasons.append(EMPTY_INPUT)
     say(f"ended, because {reasons[0]}")
     return 0
 
@@ -120,7 +135,7 @@ def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> b
             is_stop_requested = command in select.select([command, worker], [], [])[0]
             status = _kill_group(pid)
     finally:
-        _remove(directory)
+        remove_directory(directory)
     if status < 0 and not is_stop_requested:  # A negative status is the signal that killed the worker.
         say(f"the process that ran the cluster was killed by signal {-status}")
     return status == 0 or (status < 0 and is_stop_requested)
@@ -146,13 +161,3 @@ def _kill_group(leader: int) -> int:
         while True:  # Reap the adopted nodes, until no child is left.
             os.wait()
     return status
-
-
-def _remove(directory: Path) -> None:
-    # Retry, because a dying node may still create a file on systems where `_adopt_orphans` does not work.
-    for _ in range(REMOVAL_TRIES):
-        shutil.rmtree(directory, ignore_errors=True)
-        if not directory.exists():
-            return
-        time.sleep(POLL_S)
-    shutil.rmtree(directory)

@@ -46,9 +46,10 @@ class Interceptor:
 
     def __init__(self, directory: Path) -> None:
         self._table = FaultTable(directory)
+        self.switch = self._table.map_switch()
 
     def __call__(self, api: Api, close: Callable[[str], None]) -> Handler:
-        if not self._table.is_on:
+        if not self.switch.full:  # `Switch` comes from the full-disk simulation, so "full" means "on" here.
             return api.handler
         return lambda request, context, broker: _Call(request, context, broker, table=self._table, api=api, close=close).run()
 

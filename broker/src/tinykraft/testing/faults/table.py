@@ -4,7 +4,6 @@ All brokers of a cluster use the same files under a lock, so "the next two reque
 broker is killed meanwhile. A broker reads them only while the switch is on: a memory-mapped byte in the lock file.
 """
 
-import fcntl
 import json
 import os
 from collections.abc import Callable, Iterator
@@ -12,6 +11,9 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from tinykraft_wire.client.file_lock import lock_file
+
+from tinykraft.storage.system_calls import retry_while_in_use
 from tinykraft.testing.disk import Switch, throw_switch
 
 FAIL, DELAY, REBALANCE = "fail", "delay", "rebalance"
@@ -84,16 +86,20 @@ class FaultTable:
         self.directory = directory
         self._switch_path, self._rules_path, self._requests_path = (directory / name for name in ("on", "rules", "requests"))
         directory.mkdir(parents=True, exist_ok=True)
-        # Create the switch without writing its byte: another broker, or the test, may already have set it.
+        # Create the switch by appending: another broker, or the test, may already have set its byte.
         with self._switch_path.open("ab") as file:
-            file.truncate(1)
-        self._switch = Switch(str(self._switch_path))
+            if not file.tell():  # Windows cannot truncate a file that is mapped.
+                file.write(b"\0")
         # The rules and requests as of switching off, so that a test can read them after the files were removed or reused.
         self._kept: tuple[list[Rule], bytes] | None = None
 
     @property
     def is_on(self) -> bool:
-        return self._switch.full  # `Switch` comes from the full-disk simulation, so "full" means "on" here.
+        return self._switch_path.read_bytes()[0] != 0
+
+    def map_switch(self) -> Switch:
+        """Return a faster way to read `is_on`. Windows cannot remove the directory until that is closed."""
+        return Switch(str(self._switch_path))
 
     def switch(self, *, on: bool) -> None:
         """Turn fault injection on, which clears the rules and requests, or off, which keeps a copy in this object."""
@@ -112,7 +118,7 @@ class FaultTable:
             yield self._kept[0]
             return
         with self._switch_path.open("rb") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            lock_file(lock.fileno())
             before = self._rules_path.read_text("utf-8") if self._rules_path.exists() else "[]"
             rules = [Rule(**fields) for fields in json.loads(before)]
             yield rules
@@ -120,7 +126,7 @@ class FaultTable:
                 # Replace the file atomically, because this process may be killed.
                 new = self._rules_path.with_suffix(".new")
                 new.write_text(after, "utf-8")
-                new.replace(self._rules_path)
+                retry_while_in_use(new.replace, self._rules_path)
 
     def arrived(self, request: SeenRequest, applies: Callable[[Rule], bool]) -> Rule | None:
         """Record a request. Return the oldest active rule that matches it and `applies`, and count that as a hit."""
