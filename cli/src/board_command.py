@@ -12,6 +12,8 @@ KEPT = "PYTHONUSERBASE"
 
 
 def main() -> None:
+    if sys.platform in ("win32", "cygwin", "msys"):
+        sys.exit("board: the board does not run on Windows itself; use Docker Compose (docker compose up) or WSL 2")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON") or name == KEPT}
     # File names and output must be UTF-8. Python ensures that when LANG is C, but not when LC_ALL is.
     if environment.get("LC_ALL") in {"C", "POSIX"}:
