@@ -32,11 +32,12 @@ class Input:
         """Return the next bytes, b"" at the end of the input, or None after the timeout (None waits indefinitely)."""
         if sys.platform != "win32":
             return os.read(self._descriptor, READ_BYTES) if select.select([self._descriptor], [], [], timeout_s)[0] else None
-        while True:
-            with suppress(queue.Empty):
-                return self._chunks.get(timeout=POLL_S if timeout_s is None else min(timeout_s, POLL_S))
-            if timeout_s is not None and (timeout_s := timeout_s - POLL_S) <= 0:
-                return None
+        else:  # noqa: RET505 - mypy skips only a branch for another platform
+            while True:
+                with suppress(queue.Empty):
+                    return self._chunks.get(timeout=POLL_S if timeout_s is None else min(timeout_s, POLL_S))
+                if timeout_s is not None and (timeout_s := timeout_s - POLL_S) <= 0:
+                    return None
 
     def _read_ahead(self, descriptor: int) -> None:
         # Unlike `os.read`, a file object reads a console as UTF-8, whatever its code page.

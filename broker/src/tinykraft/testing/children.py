@@ -35,12 +35,13 @@ if sys.platform == "win32":
 def start_python(arguments: list[str], environment: Mapping[str, str], **options: Any) -> subprocess.Popen[str]:
     if sys.platform != "win32":
         return subprocess.Popen([sys.executable, *arguments], env=environment, text=True, **options)
-    # A virtual environment's python.exe only starts the real one, under another id, so bypass it as `multiprocessing` does.
-    command = [getattr(sys, "_base_executable", sys.executable), *arguments]
-    environment = {**environment, "__PYVENV_LAUNCHER__": sys.executable, "PYTHONIOENCODING": "utf-8"}
-    child = subprocess.Popen(command, stdin=subprocess.PIPE, env=environment, text=True, **options)
-    _kernel32.AssignProcessToJobObject(_job, _handle(child))  # If this fails, the end of its input still stops the child.
-    return child
+    else:  # noqa: RET505 - mypy skips only a branch for another platform
+        # A virtual environment's python.exe only starts the real one, so bypass it as `multiprocessing` does.
+        command = [getattr(sys, "_base_executable", sys.executable), *arguments]
+        environment = {**environment, "__PYVENV_LAUNCHER__": sys.executable, "PYTHONIOENCODING": "utf-8"}
+        child = subprocess.Popen(command, stdin=subprocess.PIPE, env=environment, text=True, **options)
+        _kernel32.AssignProcessToJobObject(_job, _handle(child))  # If this fails, the end of its input still stops the child.
+        return child
 
 
 def ask_to_stop(child: subprocess.Popen[str]) -> None:
