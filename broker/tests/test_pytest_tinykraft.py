@@ -262,10 +262,10 @@ def test_plugin_can_be_disabled(pytester: pytest.Pytester) -> None:
 
 @pytest.mark.full
 def test_examples_in_the_manual_run_unchanged(pytester: pytest.Pytester) -> None:
-    examples = dict(EXAMPLE.findall(MANUAL.read_text()))
-    assert len(examples) == MANUAL.read_text().count("```") // 2
+    examples = dict(EXAMPLE.findall(MANUAL.read_text("utf-8")))
+    assert len(examples) == MANUAL.read_text("utf-8").count("```") // 2
     for name, text in examples.items():
-        (pytester.path / name).write_text(text)
+        (pytester.path / name).write_text(text, "utf-8")
     with_two_cases = sum("parametrize" in text for text in examples.values())  # Each parametrized example has two cases.
     run(pytester).assert_outcomes(passed=sum(name.startswith("test_") for name in examples) + with_two_cases)
     for name in examples:

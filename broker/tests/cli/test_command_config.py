@@ -36,26 +36,26 @@ class Secured(NamedTuple):
 
     def file(self, text: str) -> str:
         path = self.directory / "client.properties"
-        path.write_text(f"security.protocol=SASL_SSL\n{text}")
+        path.write_text(f"security.protocol=SASL_SSL\n{text}", "utf-8")
         return str(path)
 
     def java(self, password: str = "alice,s3cret") -> str:
         """Log in as alice with SCRAM, in the Java client's format."""
         entry = f'{KAFKA}.scram.ScramLoginModule required \\\n  username="alice" \\\n  password="{password}";'
         return self.file(
-            f"sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={entry}\nssl.truststore.location={self.directory}/ca.crt"
+            f"sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={entry}\nssl.truststore.location={self.directory.as_posix()}/ca.crt"
         )
 
     def librdkafka(self, more: str = "") -> str:
         """Log in as bob with PLAIN, in librdkafka's format. The lines in `more` are appended."""
         login = "sasl.mechanisms=PLAIN\nsasl.username=bob\nsasl.password=bob-s3cret"
-        return self.file(f"{login}\nssl.ca.location={self.directory}/ca.crt\n{more}")
+        return self.file(f"{login}\nssl.ca.location={self.directory.as_posix()}/ca.crt\n{more}")
 
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     directory = tmp_path_factory.mktemp("secured")
-    (directory / "jaas.conf").write_text(JAAS)
+    (directory / "jaas.conf").write_text(JAAS, "utf-8")
     settings = CertificateAuthority(directory).issue("broker").settings | {
         "listener.security.protocol.map": "PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT",
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from interrupting import OWN_CONSOLE, interrupt
 from tinykraft.cli.fast_imports import fast_imports
 
 SLOW_MODULES = {"http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
@@ -48,9 +49,9 @@ def test_collector_is_enabled_again_after_a_failed_import() -> None:
 def test_a_plain_start_imports_nothing_slow_and_rarely_collects(tmp_path: Path) -> None:
     settings = [f"log.dirs={tmp_path}", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"]
     command = [sys.executable, "-c", START, "start", *(f"--override={setting}" for setting in settings)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as broker:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, **OWN_CONSOLE) as broker:
         first_line = broker.stdout.readline()
-        broker.terminate()
+        interrupt(broker)
         collections, *modules = broker.stdout.read().split()
     assert first_line.startswith("ready ")
     assert SLOW_MODULES.intersection(modules) == set()

@@ -141,7 +141,9 @@ def test_topic_that_rejects_writes_during_a_restart_is_reported(minimum: str) ->
 @pytest.mark.full
 def test_config_of_a_single_role_node_passes_in_both_directions(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
     file = tmp_path / "server.properties"
-    file.write_text(f"{role}\ncontroller.quorum.{quorum}\ncontroller.listener.names=CONTROLLER\nlog.dirs={tmp_path}/data\n")
+    file.write_text(
+        f"{role}\ncontroller.quorum.{quorum}\ncontroller.listener.names=CONTROLLER\nlog.dirs={tmp_path.as_posix()}/data\n"
+    )
     for back in ([], ["--back"]):
         found = run("migrate", "check", "-c", str(file), *back)
         assert found.status == 0, found.out

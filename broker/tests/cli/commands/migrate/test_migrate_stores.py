@@ -17,7 +17,7 @@ TLS = WHOLE + "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:SSL\nssl.
 def to_fix(run: Run, tmp_path: Path, store: Path, *options: str) -> list[str]:
     """Check a configuration with this key store, and return the reported problems. The password must not be printed."""
     file = tmp_path / "server.properties"
-    file.write_text(f"{TLS}ssl.keystore.location={store}\n")
+    file.write_text(f"{TLS}ssl.keystore.location={store.as_posix()}\n")
     found = run("migrate", "check", "--config", str(file), *options)
     assert "s3cret" not in f"{found.lines}{found.err}"
     return [line.removeprefix(f"fix first: {file}: ") for line in found.lines if line.startswith("fix first")]

@@ -27,7 +27,7 @@ def properties(directory: Path, bound: str, server: str) -> str:
     file.write_text(
         "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n"
         f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{bound}:9093\nadvertised.listeners=PLAINTEXT://kafka:9092\n"
-        f"controller.quorum.bootstrap.servers={server}:9093\nlog.dirs={directory / 'data'}\n"
+        f"controller.quorum.bootstrap.servers={server}:9093\nlog.dirs={directory.as_posix()}/data\n"
     )
     return str(file)
 

@@ -23,7 +23,7 @@ def file(tmp_path: Path) -> str:
     properties.write_text(
         "node.id=7\nprocess.roles=broker,controller\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n"
         "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=7@127.0.0.1:9093\n"
-        f"log.dirs={tmp_path / 'data'}\n"
+        f"log.dirs={tmp_path.as_posix()}/data\n"
     )
     return str(properties)
 
