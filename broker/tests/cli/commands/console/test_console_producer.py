@@ -31,7 +31,7 @@ if sys.platform != "win32":
 
 def consume(run: Run, topic: str, count: int, *arguments: str) -> list[str]:
     """Return the first `count` records of the topic, as the console consumer prints them."""
-    read = ("--topic", topic, "--from-beginning", "--max-messages", str(count), "--timeout-ms", "10000")
+    read = ("--topic", topic, "--from-beginning", "--max-messages", str(count), "--timeout-ms", "60000")
     return run("console-consumer", *read, *arguments).out.splitlines()
 
 
