@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 VERSION = os.environ.get("BOARD_WINDOWS_PYTHON", "3.13")
 # pip evaluates markers for the system on which it runs, so the packages that only Windows needs are named too.
 WHEELS = (
-    *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "tzdata", "colorama"),
+    *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "prometheus-client", "redis", "tzdata", "colorama"),
     *("aiokafka", "confluent-kafka", "kafka-python", "kio", "lz4", "python-snappy", "zstandard"),
     *("hypothesis", "psutil", "pytest", "pytest-timeout", "requests"),
 )

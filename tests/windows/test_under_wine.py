@@ -48,6 +48,8 @@ UNIT_TESTS = [
     "broker/tests/cli",
     "broker/tests/testing",
     "broker/tests/test_pytest_tinykraft.py",
+    "cli/tests/test_on_windows.py",
+    "libs/servicekit/tests/test_own_project.py",
 ]
 
 
@@ -101,4 +103,5 @@ def test_every_file_that_is_left_out_exists():
 @pytest.mark.parametrize("path", [*CLIENT_AND_CRASH_TESTS, *UNIT_TESTS])
 def test_the_brokers_own_tests_pass_on_windows(run_pytest, path):
     # A single test that needs Java skips itself.
-    run_pytest(path, "--tier=soak" if path.startswith("tests/crash") else "--tier=full")
+    options = ["--noconftest"] if path.startswith(("cli/", "libs/")) else []  # Their conftest.py files set up the board.
+    run_pytest(path, *options, "--tier=soak" if path.startswith("tests/crash") else "--tier=full")

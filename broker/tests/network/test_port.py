@@ -6,8 +6,8 @@ does: `send` returns how many fit, and `when_ready` calls back when there is roo
 """
 
 import asyncio
-import errno
 import contextlib
+import errno
 import random
 import time
 from collections.abc import Callable, Iterator

@@ -51,7 +51,7 @@ class WindowsLoop(asyncio.SelectorEventLoop):
 
     def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:  # type: ignore[override]
         # A signal does not interrupt select() on Windows, so it must write to a socket that the loop watches.
-        signal.set_wakeup_fd(self._csock.fileno())
+        signal.set_wakeup_fd(self._csock.fileno(), warn_on_full_buffer=False)
         self._handles_signals = True
         signal.signal(sig, lambda *_: self.is_closed() or self.call_soon_threadsafe(callback, *args))
 

@@ -74,11 +74,12 @@ def native_path(path: str) -> str:
 
     Only such a path may have more than 260 characters, or a name that begins like a device's, as `con.events-0` does.
     """
-    if not WINDOWS or path.startswith(EXTENDED_PREFIX):
+    if not WINDOWS:
         return path
     # `abspath` would turn the name of a device into that device's path.
     path = ntpath.normpath(ntpath.join(os.getcwd(), path))
-    return EXTENDED_PREFIX + (f"UNC{path[1:]}" if path.startswith("\\\\") else path)
+    is_share = path.startswith("\\\\")
+    return path if path.startswith(EXTENDED_PREFIX) else EXTENDED_PREFIX + (f"UNC{path[1:]}" if is_share else path)
 
 
 def retry_while_in_use(call: Callable[..., _T], *arguments: object) -> _T:

@@ -6,7 +6,6 @@ process (`testing.proxies`), so that their network can be cut in one direction o
 
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -30,6 +29,7 @@ from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.config.unknown import show_ignored
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.testing.access import Access
+from tinykraft.testing.directories import TemporaryDirectory
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
@@ -87,9 +87,9 @@ class Cluster(Access):
         if partitionable and dynamic_quorum:
             raise ValueError("a dynamic quorum is not partitionable: each voter has one address for all other nodes")
         show_ignored(overrides or ())  # warn of settings that this broker ignores
-        self._temporary: tempfile.TemporaryDirectory[str] | None = None
+        self._temporary: TemporaryDirectory | None = None
         if directory is None:
-            self._temporary = tempfile.TemporaryDirectory(prefix="broker-cluster-")
+            self._temporary = TemporaryDirectory(prefix="broker-cluster-")
             directory = self._temporary.name
         self.directory = Path(directory)
         super().__init__(security, self.directory)
@@ -312,7 +312,7 @@ class Cluster(Access):
     def _decommission(self, node_id: int) -> None:
         """Run `tinykraft decommission`, which moves a broker's replicas away, and unregisters it if it is down."""
         command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
-        with tempfile.TemporaryDirectory(dir=self.directory) as directory:
+        with TemporaryDirectory(dir=self.directory) as directory:
             properties = Path(directory, "client.properties")
             # Requests with this client id are neither recorded nor hit by the test's faults.
             properties.write_bytes(render_properties(self.client().java | {"client.id": CLIENT_ID}).encode())

@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import tempfile
 import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -12,6 +11,7 @@ from types import TracebackType
 from tinykraft.config.unknown import show_ignored
 from tinykraft.testing import children
 from tinykraft.testing.access import Access
+from tinykraft.testing.directories import TemporaryDirectory
 from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.faults.table import FaultTable
@@ -55,9 +55,9 @@ class BrokerProcess(Access):
     ) -> None:
         if faults_directory is None:  # Only a cluster passes this directory, and it warns once for all its nodes.
             show_ignored(overrides or ())  # Warns about settings that tinykraft ignores.
-        self._temporary: tempfile.TemporaryDirectory[str] | None = None
+        self._temporary: TemporaryDirectory | None = None
         if directory is None:
-            self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
+            self._temporary = TemporaryDirectory(prefix="broker-")
             directory = self._temporary.name
         self.directory = Path(directory)
         super().__init__(security, self.directory)

@@ -1,7 +1,6 @@
 """Runs a broker on a thread of this process. It starts quickly, and uses a real port and a real directory."""
 
 import asyncio
-import tempfile
 import threading
 from collections.abc import Mapping
 from contextlib import closing
@@ -15,6 +14,7 @@ from tinykraft.config.unknown import show_ignored
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import real_world, run_loop, serve
 from tinykraft.testing.access import Access
+from tinykraft.testing.directories import TemporaryDirectory
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.faults.interceptor import Interceptor
 from tinykraft.testing.security import Security
@@ -40,9 +40,9 @@ class BrokerThread(Access):
         self, overrides: Mapping[str, str] | None = None, directory: Path | str | None = None, *, security: Security | None = None
     ) -> None:
         show_ignored(overrides or ())  # Warns about settings that tinykraft ignores.
-        self._temporary: tempfile.TemporaryDirectory[str] | None = None
+        self._temporary: TemporaryDirectory | None = None
         if directory is None:
-            self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
+            self._temporary = TemporaryDirectory(prefix="broker-")
             directory = self._temporary.name
         super().__init__(security, Path(directory))
         settings = test_settings(Path(directory) / "data", 0, overrides)

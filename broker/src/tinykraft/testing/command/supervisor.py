@@ -19,6 +19,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from tinykraft.storage.system_calls import native_path
+
 PROGRAM = "tinykraft test-cluster"
 SIGNALS = tuple(number for number in signal.Signals if number.name in ("SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"))
 EMPTY_INPUT = "its standard input is empty; give it a pipe that stays open, or use --ignore-stdin"
@@ -40,11 +42,11 @@ def say(text: str) -> None:
 def remove_directory(directory: Path) -> None:
     # Retry, because a dying node may still create a file on systems where `_adopt_orphans` does not work.
     for _ in range(REMOVAL_TRIES):
-        shutil.rmtree(directory, ignore_errors=True)
+        shutil.rmtree(native_path(str(directory)), ignore_errors=True)
         if not directory.exists():
             return
         time.sleep(POLL_S)
-    shutil.rmtree(directory)
+    shutil.rmtree(native_path(str(directory)))
 
 
 assert sys.platform != "win32" or not TYPE_CHECKING  # Tells mypy that the rest is not for Windows, which uses `windows`.

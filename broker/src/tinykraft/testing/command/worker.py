@@ -9,6 +9,8 @@ import threading
 import warnings
 from pathlib import Path
 
+from tinykraft_wire.macos import raise_open_files_limit
+
 from tinykraft.cli.options import key_values
 from tinykraft.testing.cluster import Cluster
 from tinykraft.testing.command.cluster_calls import ClusterCalls, client_fields
@@ -24,6 +26,7 @@ DEFAULT_SETTINGS = {"sasl.scram.strict.enable": "true"}  # Refuse the SCRAM logi
 
 def start(options: argparse.Namespace, directory: Path) -> bool:
     """Start the cluster, and return whether that succeeded. If not, the reason is written to standard error."""
+    raise_open_files_limit()  # for the proxies of --partitionable
     # Silence Python's warnings from `Cluster`, because `show_warnings` repeats them from the nodes' logs.
     warnings.showwarning = lambda *_, **__: None
     # The nodes run with `python -m`, which would import a file such as queue.py from the user's working directory.
