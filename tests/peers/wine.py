@@ -13,6 +13,7 @@ import platform
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -70,6 +71,12 @@ class WindowsPython:
             self._start_wine()
             if not (self._venv / "complete").exists():
                 self._install()
+            # Tests on both systems must reserve their ports in the same file. Wine's locks are also locks of Linux.
+            ports = Path(tempfile.gettempdir(), f"tinykraft-ports-{os.getuid()}")
+            ports.touch(0o600)
+            for directory in [*cache.glob("prefix/drive_c/users/*/Temp"), *cache.glob("prefix/drive_c/users/*/AppData/Local/Temp")]:
+                (directory / "tinykraft-ports-0").unlink(missing_ok=True)
+                (directory / "tinykraft-ports-0").symlink_to(ports)
 
     def _start_wine(self):
         """Start Wine's services without pipes. They keep the streams of the first program, whose output would never end."""

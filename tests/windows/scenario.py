@@ -4,8 +4,8 @@ import contextlib
 import os
 import socket
 import sys
+import tempfile
 import threading
-from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -89,8 +89,10 @@ def test_a_group_reads_every_record_after_the_leader_was_killed(kafka_cluster, k
         assert [message.value() for message in consumer.consume(3, TIMEOUT_SECONDS)] == [b"before", large, b"after"]
 
 
-def test_a_broker_in_a_thread_leaves_no_directory():
+def test_a_broker_in_a_thread_leaves_no_directory(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     with BrokerThread() as broker:
         produce(broker, "con.events", b"value")
         assert values_of(broker, "con.events") == [b"value"]
-    assert not Path(broker.directory).exists()
+        assert len(list(tmp_path.iterdir())) == 1
+    assert list(tmp_path.iterdir()) == []
