@@ -92,6 +92,7 @@ nav:
       - With pytest: docs/testing.md
       - In any language: docs/test-cluster.md
       - With Testcontainers: docs/testcontainers.md
+      - macOS and Windows: docs/platforms.md
   - Operate:
       - Operating a board: docs/operating.md
       - Commands: docs/commands.md
