@@ -74,7 +74,10 @@ class WindowsPython:
             # Tests on both systems must reserve their ports in the same file. Wine's locks are also locks of Linux.
             ports = Path(tempfile.gettempdir(), f"tinykraft-ports-{os.getuid()}")
             ports.touch(0o600)
-            for directory in [*cache.glob("prefix/drive_c/users/*/Temp"), *cache.glob("prefix/drive_c/users/*/AppData/Local/Temp")]:
+            for directory in [
+                *cache.glob("prefix/drive_c/users/*/Temp"),
+                *cache.glob("prefix/drive_c/users/*/AppData/Local/Temp"),
+            ]:
                 (directory / "tinykraft-ports-0").unlink(missing_ok=True)
                 (directory / "tinykraft-ports-0").symlink_to(ports)
 
