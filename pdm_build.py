@@ -109,7 +109,7 @@ def added_files(project: Path, name: str, target: str) -> dict[str, bytes]:
         return files | {SDIST_REQUIREMENTS.name: requirements, "pdm_build.py": Path(__file__).read_bytes()}
     if target == "editable":
         # Every supported Python reads a .pth file in the locale's encoding, which on Windows is not UTF-8.
-        files, paths = {}, "".join(f"{path}\n" for path in sorted(bundle.sources)).encode(locale.getpreferredencoding())
+        files, paths = {}, "".join(f"{path}\n" for path in sorted(bundle.sources)).encode(locale.getencoding())
     else:
         files, paths = {f"{directory}/{path}": content for path, content in bundle.files.items()}, f"{directory}\n".encode()
     return files | {f"{directory}.pth": paths} if bundle.files else {}

@@ -63,7 +63,8 @@ class WindowsPython:
             "WINEPREFIX": str(cache / "prefix"),
             "WINEDEBUG": "-all",
             # No download of .NET or a browser engine, no entries in the desktop's menus, and no debugger after a crash.
-            "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe,winedbg.exe=",
+            # Without the mount manager, which every stat() would ask, Python imports three times as fast.
+            "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe,winedbg.exe,mountmgr.sys=",
         }
         (cache / "prefix").mkdir(parents=True, exist_ok=True)
         with (cache / "lock").open("w") as lock:

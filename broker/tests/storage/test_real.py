@@ -11,30 +11,21 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import nullcontext
 from pathlib import Path
 from queue import SimpleQueue
 
 import pytest
-from tinykraft.storage import real
-from tinykraft.storage.port import File, FsyncError, Lane, ReadError
+from tinykraft.storage import real, system_calls
+from tinykraft.storage.port import File, FsyncError, InUseError, Lane, ReadError
 from tinykraft.storage.real import RealStorage
 from tinykraft.storage.system_calls import native_path
 
 if sys.platform != "win32":
-    import fcntl
     import resource
 
 TIMEOUT_S = 30
 posix_only = pytest.mark.skipif(sys.platform == "win32", reason="it is about a call that Windows lacks")
 needs_pwritev = pytest.mark.skipif(not real.HAS_PWRITEV, reason="this system has no pwritev")
-
-
-@pytest.fixture(autouse=True)
-def plain_fsync(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The tests patch `os.fsync`, which the storage would not call on macOS."""
-    if sys.platform == "darwin":
-        monkeypatch.delattr(fcntl, "F_FULLFSYNC")
 
 
 @pytest.fixture
@@ -423,26 +414,21 @@ def test_fsync_all_syncs_many_paths_and_reports_a_missing_one(storage: RealStora
         storage.fsync_all([*paths, str(tmp_path / "absent")])
 
 
-@pytest.mark.parametrize(("number", "expected"), [(0, ["full"]), (errno.ENOTSUP, ["full", "plain"]), (errno.EIO, ["full"])])
-@posix_only
-def test_f_fullfsync_falls_back_to_fsync_only_where_it_is_unsupported(
-    storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, expected: list[str]
-) -> None:
-    """F_FULLFSYNC is macOS's fsync that also flushes the drive's cache. `number` is the errno that it fails with, or 0."""
-    made = []
+def test_a_held_file_is_waited_for_once(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The errors and waits of Windows are imitated, so this runs on every system."""
+    attempts = []
 
-    def full_fsync(descriptor: int, command: int) -> None:
-        assert command == fcntl.F_FULLFSYNC
-        made.append("full")
-        if number:
-            raise OSError(number, "refused")
+    def refuse(path: str) -> None:
+        attempts.append(path)
+        raise PermissionError(errno.EACCES, "in use", path)
 
-    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
-    monkeypatch.setattr(fcntl, "fcntl", full_fsync)
-    monkeypatch.setattr(os, "fsync", lambda descriptor: made.append("plain"))
-    with pytest.raises(FsyncError) if number == errno.EIO else nullcontext():
-        storage.fsync_directory(str(tmp_path))
-    assert made == expected
+    monkeypatch.setattr(system_calls, "IN_USE", {errno.EACCES})
+    monkeypatch.setattr(time, "sleep", lambda seconds: None)
+    monkeypatch.setattr(os, "unlink", refuse)
+    for total in (201, 202):
+        with pytest.raises(InUseError):
+            storage.remove(str(tmp_path / "held"))
+        assert len(attempts) == total
 
 
 def test_the_worker_reads_without_preadv(

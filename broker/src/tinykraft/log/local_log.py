@@ -35,7 +35,7 @@ from tinykraft.log.recovery import Loaded, LogLoader
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
-from tinykraft.storage.port import ReadError
+from tinykraft.storage.port import InUseError, ReadError
 
 log = logging.getLogger("tinykraft.log")
 # After a read error, this much of the segment is read one batch at a time, so that only the damaged batches fail.
@@ -303,7 +303,7 @@ class LocalLog:
         self._deleted.add(segment)
 
         def remove() -> None:
-            self._deleted.remove(segment)
+            self._deleted.discard(segment)
             segment.close()
             if not self.durability.closed:  # Otherwise the paths may be another log's, and the files are gone or leftovers.
                 self._storage.remove_soon(paths, self.removed)
@@ -379,7 +379,8 @@ class LocalLog:
             drop_snapshot(self._storage, self.directory, segment.base_offset)
             del self.segments[0]
         if due <= SEGMENTS_PER_STEP:
-            drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
+            with contextlib.suppress(InUseError):  # As in `drop_snapshot`.
+                drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
         return due > SEGMENTS_PER_STEP
 
     def _drop_remaining_segments(self) -> Iterator[None]:

@@ -19,22 +19,30 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import ClassVar, TypeVar
 
+from tinykraft_wire.macos import full_fsync
+
 from tinykraft.metrics import Summary
 from tinykraft.storage import page_cache, system_calls
-from tinykraft.storage.port import Buffer, File, FsyncError, Fsyncs, Lane, OnDone, ReadError
-from tinykraft.storage.system_calls import OPEN_FLAGS, WINDOWS, lock_byte, native_path, pread, pwrite, retry_while_in_use
+from tinykraft.storage.port import Buffer, File, FsyncError, Fsyncs, InUseError, Lane, OnDone, ReadError
+from tinykraft.storage.system_calls import (
+    IN_USE_TIMEOUT_S,
+    OPEN_FLAGS,
+    WINDOWS,
+    lock_byte,
+    native_path,
+    pread,
+    pwrite,
+    retry_while_in_use,
+)
 from tinykraft.storage.worker import Worker
 
 if sys.platform != "win32":
-    import fcntl
     import resource
 
 # POSIX lets writev take this many buffers at once (IOV_MAX on Linux).
 WRITE_BUFFERS_MAX = 1024
 # Windows and macOS before 11 have no pwritev.
 HAS_PWRITEV = hasattr(os, "pwritev")
-# The errors with which a file system, such as a network share, reports that it has no F_FULLFSYNC.
-_NO_FULL_FSYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
 # Log files may take one in `OPEN_FILES_SHARE` of the process's descriptors, within these bounds.
 OPEN_FILES_SHARE = 4
 OPEN_FILES_MIN, OPEN_FILES_MAX = 8, 16_384
@@ -197,6 +205,8 @@ class RealLock:
     def release(self) -> None:
         if self._path in self._held:
             self._held.discard(self._path)
+            with contextlib.suppress(OSError):  # Windows may take a while to release the lock of a closed file.
+                system_calls.unlock_byte(self._descriptor, LOCKED_BYTE)
             os.close(self._descriptor)
 
 
@@ -242,6 +252,7 @@ class RealStorage:
     def __init__(self, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
         self._call_soon_threadsafe = call_soon_threadsafe
         self._lanes = {lane: _FsyncLane(lane, call_soon_threadsafe) for lane in Lane}
+        self._held: set[tuple[str, ...]] = set()  # The arguments of the calls that another program has made fail.
         self._remover = _Remover(call_soon_threadsafe, self._when_closed)
         self._readers = Worker("read", call_soon_threadsafe, threads=READERS)
         self.open_files_max = max(OPEN_FILES_MIN, min(OPEN_FILES_MAX, descriptor_limit() // OPEN_FILES_SHARE))
@@ -327,7 +338,13 @@ class RealStorage:
             if not any(lane.holds(paths) for lane in self._lanes.values()):
                 break
             time.sleep(FSYNCS_POLL_S)
-        retry_while_in_use(call, *native)
+        try:
+            # Repeated waits for files that stay held would keep the node from sending heartbeats.
+            retry_while_in_use(call, *native, timeout_s=0 if paths in self._held else IN_USE_TIMEOUT_S)
+        except InUseError:
+            self._held.add(paths)
+            raise
+        self._held.discard(paths)
 
     def remove_soon(self, paths: Sequence[str], done: OnDone) -> None:
         self._remover.take(paths, done)
@@ -394,24 +411,11 @@ class RealStorage:
             lane.worker.close(finish=finish)
 
 
-def _full_fsync(descriptor: int) -> None:
-    """Make a file durable. On macOS, fsync(2) leaves the data in the drive's cache, and only F_FULLFSYNC flushes that."""
-    if sys.platform != "win32" and hasattr(fcntl, "F_FULLFSYNC"):
-        try:
-            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
-        except OSError as error:
-            if error.errno not in _NO_FULL_FSYNC:
-                raise
-        else:
-            return
-    os.fsync(descriptor)
-
-
 def _fsync(descriptor: int, path: str) -> None:
     if sys.platform == "win32" and descriptor == _CLOSED:
         return system_calls.flush_directory(path)
     try:
-        _full_fsync(descriptor)
+        full_fsync(descriptor)
     except OSError as error:
         raise FsyncError(error.errno, error.strerror, path) from error
 
@@ -422,7 +426,7 @@ def _write_and_close(descriptor: int, data: bytes, *, durable: bool) -> None:
         while rest:
             rest = rest[os.write(descriptor, rest) :]
         if durable:
-            _full_fsync(descriptor)
+            full_fsync(descriptor)
     finally:
         os.close(descriptor)
 

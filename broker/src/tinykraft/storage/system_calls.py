@@ -82,10 +82,10 @@ def native_path(path: str) -> str:
     return path if path.startswith(EXTENDED_PREFIX) else EXTENDED_PREFIX + (f"UNC{path[1:]}" if is_share else path)
 
 
-def retry_while_in_use(call: Callable[..., _T], *arguments: object) -> _T:
-    """Make a call on a file, and repeat it for `IN_USE_TIMEOUT_S` while Windows refuses it because the file is open."""
+def retry_while_in_use(call: Callable[..., _T], *arguments: object, timeout_s: float = IN_USE_TIMEOUT_S) -> _T:
+    """Make a call on a file, and repeat it for `timeout_s` while Windows refuses it because the file is open."""
     # Counting the attempts, rather than the time, leaves them all to a process that was suspended meanwhile.
-    attempts_left = int(IN_USE_TIMEOUT_S / IN_USE_POLL_S)
+    attempts_left = int(timeout_s / IN_USE_POLL_S)
     while True:
         try:
             return call(*arguments)

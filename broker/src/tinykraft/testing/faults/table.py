@@ -95,7 +95,7 @@ class FaultTable:
 
     @property
     def is_on(self) -> bool:
-        return self._switch_path.read_bytes()[0] != 0
+        return self._switch_path.exists() and self._switch_path.read_bytes()[0] != 0
 
     def map_switch(self) -> Switch:
         """Return a faster way to read `is_on`. Windows cannot remove the directory until that is closed."""

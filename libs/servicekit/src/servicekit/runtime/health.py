@@ -5,6 +5,7 @@ Web processes serve both through Django; workers, which have no web server, thro
 
 import json
 import logging
+import os
 import selectors
 import socket
 import threading
@@ -67,7 +68,8 @@ def _report(problems: Problems) -> dict[str, object]:
 class _Server(ThreadingTCPServer):
     """It does not extend `HTTPServer`, whose reverse lookup of its address can take 35 s on macOS."""
 
-    allow_reuse_address = daemon_threads = True
+    allow_reuse_address = os.name != "nt"  # On Windows it would share a port that is in use.
+    daemon_threads = True
 
 
 class HealthServer:

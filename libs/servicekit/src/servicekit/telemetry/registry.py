@@ -1,6 +1,7 @@
 """Defines all metrics, and serves them on a port of their own. No other module imports Prometheus's library."""
 
 import logging
+import os
 import socket
 import threading
 from collections.abc import Iterator, Mapping
@@ -101,7 +102,7 @@ class _Handler(MetricsHandler):
 class MetricsServer(TCPServer):
     """Answers one scrape at a time, so that scrapes take at most one database connection. Raises OSError if it cannot listen."""
 
-    allow_reuse_address = True
+    allow_reuse_address = os.name != "nt"  # On Windows it would share a port that is in use.
 
     def __init__(self, host: str, port: int, registry: Registry) -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET

@@ -5,7 +5,6 @@ threads, would then take the whole pool. Code that needs one session for several
 cursor open meanwhile: `with connection.cursor(): ...`.
 """
 
-import select
 from typing import Any
 from weakref import WeakSet
 
@@ -15,6 +14,7 @@ from psycopg_pool import PoolTimeout
 
 from servicekit.db.pooled import WAIT_SECONDS, PoolExhausted
 from servicekit.db.postgresql import base
+from servicekit.db.postgresql.sessions import is_readable
 
 
 class _Cursor(CursorWrapper):
@@ -55,9 +55,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def get_new_connection(self, conn_params: Any) -> Any:
         """Take a live connection from the pool. This polls its socket, since Django's health check costs a round trip."""
         connection = super().get_new_connection(conn_params)
-        poll = select.poll()
-        poll.register(connection.fileno(), select.POLLIN)
-        if not poll.poll(0):
+        if not is_readable(connection.fileno(), 0):
             return connection
         # An idle connection is readable when the server has closed it. After a restart that is true of the others too.
         pool: Any = self.pool

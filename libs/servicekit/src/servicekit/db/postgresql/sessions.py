@@ -5,7 +5,7 @@ statement pooling are refused first. Migrations, backups and the erasure of dele
 """
 
 import re
-import select
+import selectors
 import time
 from contextlib import closing, suppress
 from typing import Any, Self
@@ -86,14 +86,20 @@ def _backend_pid(connection: psycopg.Connection[Any]) -> int:
     return int(connection.execute(_BACKEND).fetchall()[0][0])
 
 
+def is_readable(descriptor: int, timeout_seconds: float) -> bool:
+    # Windows has no poll, and elsewhere select cannot take a descriptor above 1023.
+    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+        selector.register(descriptor, selectors.EVENT_READ)
+        return bool(selector.select(timeout_seconds))
+
+
 def _pending_result(connection: psycopg.Connection[Any]) -> int | None:
     """Return the number that the pending query selects, or None if it fails or takes longer than PROBE_SECONDS."""
-    libpq, poll = connection.pgconn, select.poll()
+    libpq = connection.pgconn
     deadline = time.monotonic() + PROBE_SECONDS
-    poll.register(libpq.socket, select.POLLIN)
     value = None
     with suppress(psycopg.OperationalError):
-        while not libpq.is_busy() or poll.poll(max(0.0, deadline - time.monotonic()) * 1000):
+        while not libpq.is_busy() or is_readable(libpq.socket, deadline - time.monotonic()):
             if libpq.is_busy():
                 libpq.consume_input()
             elif (result := libpq.get_result()) is None:  # libpq ends each query's results with None.

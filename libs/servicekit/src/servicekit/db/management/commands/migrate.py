@@ -3,7 +3,6 @@
 The lock is taken before Django reads which migrations are applied. It ends with the process that holds it, also after a crash.
 """
 
-import fcntl
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +14,7 @@ from django.core.management.base import CommandError
 from django.core.management.commands import migrate
 from django.db import Error, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
+from tinykraft_wire.client.file_lock import lock_file
 
 from servicekit.waiting import wait_until
 
@@ -70,7 +70,7 @@ def _file_lock(connection: BaseDatabaseWrapper) -> Iterator[Callable[[], bool]]:
 
     def try_lock() -> bool:
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(file.fileno(), wait=False)
         except BlockingIOError:
             return False
         return True
