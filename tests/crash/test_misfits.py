@@ -20,7 +20,7 @@ from tinykraft.testing.ports import free_ports
 from tinykraft.testing.settings import HOST
 from waiting import wait_until
 
-BROKER = Path(sys.executable).with_name("tinykraft")
+BROKER = (sys.executable, "-m", "tinykraft.cli.main")
 END_SECONDS = 60
 QUIET = {"log_level": 0}
 
@@ -73,7 +73,7 @@ def started(directory: Path, settings: Mapping[str, str], cluster_id: str) -> It
     output = directory / "output"
     with output.open("wb") as file:
         environment = {**os.environ, "CLUSTER_ID": cluster_id}
-        process = subprocess.Popen([BROKER, "start", *overrides], stdout=file, stderr=file, env=environment)
+        process = subprocess.Popen([*BROKER, "start", *overrides], stdout=file, stderr=file, env=environment)
     try:
         yield Misfit(process, output)
     finally:

@@ -17,6 +17,7 @@ CANNOT_APPLY = {
     "conformance/test_examples.py": "it runs programs of Linux: shell scripts, Go and Node.js",
     "conformance/test_cli.py": "Java",
     "conformance/test_cluster_tools.py": "Java",
+    "conformance/test_compose_settings.py": "Java",
     "conformance/test_java_clients.py": "Java",
     "conformance/test_java_tools.py": "Java",
     "conformance/test_warm_jvm.py": "Java",
