@@ -144,7 +144,8 @@ class Faults:
     def _pause(self, victim: int) -> None:
         self._cluster.pause(victim)
         process = psutil.Process(self._cluster.brokers[victim].pid)
-        wait_until(lambda: process.status() == psutil.STATUS_STOPPED, f"process {process.pid} to be stopped")
+        if not psutil.WINDOWS:  # Wine reports a suspended process as running. A long pause shows its effect there.
+            wait_until(lambda: process.status() == psutil.STATUS_STOPPED, f"process {process.pid} to be stopped")
 
     def _cut_off(self) -> str:
         victim = self._some_leader()

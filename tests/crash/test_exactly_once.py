@@ -173,6 +173,8 @@ def test_a_copy_is_exact_after_its_workers_and_its_coordinator_were_killed(tmp_p
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("application", COMMANDS)
 def test_output_is_exactly_once_after_every_kind_of_fault(has_dump_log: bool, tmp_path: Path, application: str) -> None:
+    if sys.platform == "win32" and application not in ("librdkafka", "aiokafka"):
+        pytest.skip("under Wine, the tests have neither Java nor pip")
     cluster = survive(COMMANDS[application](tmp_path), ALL_FAULTS, tmp_path)
     directories = [cluster.brokers[node_id].data for node_id in cluster.ids]
     assert any(aborted_transactions(directories[0]).values())

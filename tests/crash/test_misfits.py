@@ -139,7 +139,7 @@ def test_controller_that_is_not_a_voter_exits(cluster: Cluster, tmp_path: Path) 
 
 
 def test_node_with_another_cluster_id_logs_the_mismatch(cluster: Cluster, tmp_path: Path) -> None:
-    other = subprocess.run([BROKER, "random-uuid"], check=True, capture_output=True, text=True).stdout.strip()
+    other = subprocess.run([*BROKER, "random-uuid"], check=True, capture_output=True, text=True).stdout.strip()
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*voters(cluster), "4@{controller}"])}
     with started(tmp_path, settings, other) as misfit:
         messages = ("it belongs to another cluster; give all nodes the same CLUSTER_ID",)

@@ -62,7 +62,7 @@ def write_the_large_topic(cluster: Cluster) -> None:
 
 def begin_to_move(cluster: Cluster, old: int, new: int) -> None:
     """Start `tinykraft decommission`, and kill it as soon as the new broker has a part of the large topic."""
-    command = [Path(sys.executable).with_name("tinykraft"), "decommission", str(old), SLOW]
+    command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(old), SLOW]
     copy = cluster.brokers[new].data / f"{LARGE}-0"
     with subprocess.Popen([*command, "--bootstrap-server", cluster.bootstrap_servers]) as process:
         try:
