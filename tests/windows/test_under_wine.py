@@ -35,8 +35,12 @@ CANNOT_APPLY = {
     "crash/test_services_crash_points.py": "the board does not run on Windows",
     "crash/test_services_under_load.py": "the board does not run on Windows",
 }
-CRASH_TESTS = [
-    f"tests/crash/{path.name}" for path in sorted(ROOT.glob("tests/crash/test_*.py")) if f"crash/{path.name}" not in CANNOT_APPLY
+# Each file gets its own process, because clients that earlier tests have left open slow Wine's server down.
+CLIENT_AND_CRASH_TESTS = [
+    f"tests/{suite}/{path.name}"
+    for suite in ("conformance", "crash")
+    for path in sorted((ROOT / "tests" / suite).glob("test_*.py"))
+    if f"{suite}/{path.name}" not in CANNOT_APPLY
 ]
 # The tests of the code that differs on Windows.
 UNIT_TESTS = [
@@ -100,9 +104,8 @@ def test_every_file_that_is_left_out_exists():
 
 @pytest.mark.soak
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("path", ["tests/conformance", *CRASH_TESTS, *UNIT_TESTS])
+@pytest.mark.parametrize("path", [*CLIENT_AND_CRASH_TESTS, *UNIT_TESTS])
 def test_the_brokers_own_tests_pass_on_windows(run_pytest, path):
     # A single test that needs Java skips itself.
     options = ["--noconftest"] if path.startswith(("cli/", "libs/")) else []  # Their conftest.py files set up the board.
-    options += [f"--ignore=tests/{name}" for name in CANNOT_APPLY]
     run_pytest(path, *options, "--tier=soak" if path.startswith("tests/crash") else "--tier=full")
