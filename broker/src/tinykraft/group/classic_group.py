@@ -20,6 +20,7 @@ from tinykraft.clock.port import Timer
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.group import GroupType
 from tinykraft.group.records import group_record
+from tinykraft.metadata.quota_order import DEFAULT_MAP_SIZE, in_map_order, string_hash
 
 CONSUMER_PROTOCOL = "consumer"
 Reply = Callable[[Any], None]
@@ -145,13 +146,13 @@ class ClassicGroup:
         return [name for name in first.protocol_names if all(name in other.protocol_names for other in others)]
 
     def select_protocol(self) -> str:
-        """Return the common protocol that most members prefer."""
+        """Return the common protocol that most members prefer. Ties end as in Kafka."""
         common = self._common_protocols()
         assert common, f"the members of group {self.group_id} have no protocol in common"
         votes = dict.fromkeys(common, 0)
         for member in self.members.values():
             votes[next(name for name in member.protocol_names if name in votes)] += 1
-        return max(common, key=lambda name: votes[name])
+        return max(in_map_order(common, string_hash, DEFAULT_MAP_SIZE), key=lambda name: votes[name])
 
     def add(self, member: Member) -> None:
         self.members[member.member_id] = member

@@ -6,6 +6,7 @@ member has been given an id (MEMBER_ID_REQUIRED) but has not joined with it yet.
 survives a restart (KIP-345). An upgrade makes a classic group a consumer group (KIP-848); a downgrade reverses that.
 """
 
+from collections import Counter
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -63,7 +64,7 @@ class Membership:
             reply(join_error(ErrorCode.GROUP_MAX_SIZE_REACHED))
             return
         try:
-            if not group.supports_protocols(request.protocol_type, [protocol.name for protocol in request.protocols]):
+            if not group.supports_protocols(request.protocol_type, [name for name, _ in _protocols(request)]):
                 raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             if request.member_id == "":
                 self._join_new(group, request, version, client, reply)
@@ -362,7 +363,9 @@ def _hand_over_to_new_id(group: ClassicGroup, member: Member, new_id: str, reque
 
 
 def _protocols(request: JoinGroupRequest) -> Protocols:
-    return [(protocol.name, bytes(protocol.metadata)) for protocol in request.protocols]
+    """Return the protocols that can be chosen. Kafka never chooses one that a member lists twice."""
+    counts = Counter(protocol.name for protocol in request.protocols)
+    return [(protocol.name, bytes(protocol.metadata)) for protocol in request.protocols if counts[protocol.name] == 1]
 
 
 def _rebalance_timeout(request: JoinGroupRequest) -> int:

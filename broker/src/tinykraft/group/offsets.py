@@ -6,11 +6,13 @@ there and reports when they are replicated. `shard.pending` has the offsets of o
 """
 
 from collections.abc import Collection, Mapping
+from copy import copy
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequest,
+    OffsetCommitRequestPartition,
     OffsetCommitResponse,
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
@@ -73,14 +75,13 @@ class Offsets:
             for item in topic.partitions:
                 result = OffsetCommitResponsePartition(partition_index=item.partition_index)
                 topic_response.partitions.append(result)
-                metadata = item.committed_metadata or ""
-                if _java_length(metadata) > self._metadata_length_max:
+                if not self._fits(item):
                     result.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE
                     continue
                 value = OffsetCommitValue(
                     offset=item.committed_offset,
                     leader_epoch=item.committed_leader_epoch,
-                    metadata=metadata,
+                    metadata=item.committed_metadata or "",
                     commit_timestamp=now,
                     expire_timestamp=expires,
                     topic_id=topic.topic_id,
@@ -92,6 +93,9 @@ class Offsets:
 
         self._shard.write_offsets(offsets, written, producer)
 
+    def _fits(self, item: OffsetCommitRequestPartition) -> bool:
+        return not item.committed_metadata or _java_length(item.committed_metadata) <= self._metadata_length_max
+
     def _check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
         # A negative generation means a client that is no member, as with manual assignment. Its commit creates the group.
@@ -99,6 +103,12 @@ class Offsets:
         if group is None:
             knows_not_found = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if knows_not_found else ErrorCode.ILLEGAL_GENERATION)
+        if not all(self._fits(item) for topic in request.topics for item in topic.partitions):
+            # These partitions are refused anyway, so it does not matter whether the member owns them.
+            request = copy(request)
+            request.topics = [copy(topic) for topic in request.topics]
+            for topic in request.topics:
+                topic.partitions = list(filter(self._fits, topic.partitions))
         group.check_commit(request, version, transactional=transactional)
         # A commit from a member's producer does not prove that the consumer is alive.
         if isinstance(group, ClassicGroup) and not transactional and request.member_id in group.members:

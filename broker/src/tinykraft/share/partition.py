@@ -34,7 +34,7 @@ class Rules(NamedTuple):
 
 
 class Demand(NamedTuple):
-    """What a member asks to acquire. Unless `is_exact`, it may get more than `max_records`, up to the end of a record batch."""
+    """What a member asks to acquire. Unless `is_exact`, it may get more than `max_records`, to complete a batch."""
 
     member_id: str
     max_records: int
@@ -100,7 +100,7 @@ class SharePartition:
         for span in self.spans:
             if span.state is AVAILABLE:
                 if count + span.size >= max_records:
-                    return span.first + max_records - count - 1, max_records
+                    return span.batch[-1], max_records
                 count, last = count + span.size, span.last
         return (self.spans.end + min(max_records - count, self._room) - 1 if self._room > 0 else last), count
 
@@ -153,7 +153,7 @@ class SharePartition:
     def _take_for_redelivery(self, demand: Demand, found: Found) -> tuple[list[Span], int]:
         """Choose available spans inside the window. Return them, and how many new records may follow them (none if 0 or less).
 
-        Normally spans are taken until `max_records` is reached, rounded up to a whole record batch unless the demand is exact. A
+        Normally spans are taken until `max_records` is reached, rounded up to their whole `batch` unless the demand is exact. A
         span that has failed often may hold a poison record, so it is *isolated*: it is delivered only with a limited part of its
         own batch (`_isolation_size`), and no new records follow it.
         """
@@ -173,9 +173,10 @@ class SharePartition:
             # The first span needs isolation: its part of the batch replaces the member's limit, or lowers an exact one.
             if part and isolated is None:
                 isolated, is_exact, left = span.batch, True, min(left, part) if demand.is_exact else part
-            # The limit falls within this span: stop there, or at the end of that record batch.
+            # The limit falls within this span: stop there, or take all that was first delivered with it, as Kafka does.
             if 0 < left <= min(span.last, until) - span.first + 1:
-                until = span.first + left - 1 if is_exact else found.batch_end(span.first + left - 1)
+                limit = span.first + left - 1
+                until = limit if is_exact else min(max(found.batch_end(limit), span.batch[-1]), found.last)
             taken += self.spans.cut(span.first, min(span.last, until))
             left -= taken[-1].size
             if left <= 0 and is_exact:
@@ -224,7 +225,8 @@ class SharePartition:
             for span in self.spans.overlapping(first, last):
                 if span.state is not ACQUIRED or span.member_id != member_id or span.outcome is not None or first <= before:
                     raise _not_held(max(first, span.first))
-            before = last
+            if kind != AcknowledgeType.RENEW:
+                before = last
         # The outcome stays pending, and the record acquired, until `end_write` confirms that it is stored.
         for first, last, kind in ranges:
             for span in self.spans.cut(first, last):

@@ -132,11 +132,20 @@ def test_a_stored_pattern_that_only_kafka_understands_matches_nothing(caplog: py
 
 @pytest.mark.parametrize(("regex", "why"), [("(a", "a ) is missing"), ("a" * 30_000, "more than 2000")], ids=["open", "long"])
 def test_an_invalid_pattern_is_refused_with_the_reason(regex: str, why: str) -> None:
-    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=1, subscribed_topic_regex=regex)
+    request = ConsumerGroupHeartbeatRequest(
+        group_id="g", member_id="a", rebalance_timeout_ms=1, topic_partitions=[], subscribed_topic_regex=regex
+    )
     with pytest.raises(KafkaError) as refused:
         check_heartbeat(request, 1, ["uniform"])
     assert refused.value.code is ErrorCode.INVALID_REGULAR_EXPRESSION
     assert why in refused.value.message[:1000]
+
+
+def test_a_new_pattern_is_checked_after_the_member() -> None:
+    scene = Scene()
+    epoch = scene.join("a").member_epoch
+    codes = [scene.beat(member, epoch, subscribed_topic_regex="(").error_code for member in "ab"]
+    assert codes == [ErrorCode.INVALID_REGULAR_EXPRESSION, ErrorCode.UNKNOWN_MEMBER_ID]
 
 
 def test_matches_that_could_not_be_written_are_matched_again_after_a_second(caplog: pytest.LogCaptureFixture) -> None:

@@ -85,6 +85,10 @@ def test_old_epoch_commits_only_owned_partitions_and_non_members_need_an_empty_g
     request = OffsetCommitRequest(member_id="a", generation_id_or_member_epoch=2, topics=[topic])
     with pytest.raises(KafkaError, match="STALE_MEMBER_EPOCH"):
         scene.group.check_commit(request, 9, transactional=False)
+    both[1].committed_metadata, request.group_id, responses = "m" * 5000, "g", []
+    scene.manager.offset_commit(request, 9, responses.append)
+    scene.wait(0)
+    assert [item.error_code for item in responses[0].topics[0].partitions] == [0, ErrorCode.OFFSET_METADATA_TOO_LARGE]
     for member_id, epoch in ((None, 0), ("a", -1)):
         with pytest.raises(KafkaError):
             scene.group.check_fetch(member_id, epoch)

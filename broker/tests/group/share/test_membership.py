@@ -187,7 +187,21 @@ def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
         epochs += [stored.state.state_epoch for stored in shard.states.values()]
         assert starts(node) == [offset]
     assert epochs == sorted(set(epochs))
-    assert codes(node.ask(set_start_offset(-2)).responses[0].partitions) == ["INVALID_REQUEST"]
+    assert (codes(node.ask(set_start_offset(-2)).responses[0].partitions), starts(node)) == (["NONE"], [-2])
+
+
+def test_repeated_and_empty_entries_of_admin_requests(node: Node) -> None:
+    empty = alter.AlterShareGroupOffsetsRequestTopic(topic_name="t")
+    node.ask(alter.AlterShareGroupOffsetsRequest(group_id="g", topics=[empty]))
+    assert codes([*node.ask(DELETE).results]) == ["NONE"]
+    request = set_start_offset(5)
+    request.topics = [*request.topics * 2, alter.AlterShareGroupOffsetsRequestTopic(topic_name="absent")]
+    assert [codes(topic.partitions) for topic in node.ask(request).responses] == [["NONE", "NONE"]]
+    assert [group.group_epoch for group in node.ask(ShareGroupDescribeRequest(group_ids=["g"] * 9)).groups] == [1] * 3
+    assert len(node.ask(describe.DescribeShareGroupOffsetsRequest(groups=OFFSETS.groups * 9)).groups) == 3
+    topics = [describe.DescribeShareGroupOffsetsRequestTopic(topic_name="t")]
+    groups = [describe.DescribeShareGroupOffsetsRequestGroup(group_id="g", topics=topics)]
+    assert codes(node.ask(describe.DescribeShareGroupOffsetsRequest(groups=groups)).groups) == ["INVALID_REQUEST"]
 
 
 def test_other_requests_must_retry_while_offsets_are_being_altered(node: Node) -> None:

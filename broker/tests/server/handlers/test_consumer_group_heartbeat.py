@@ -50,7 +50,7 @@ def test_every_version_joins_and_describes_a_group(ready: Node, version: int) ->
     assert (member.client_id, member.client_host, member.member_type) == ("test", "/127.0.0.1", 1 if version else -1)
     assert member.assignment == member.target_assignment
     assert [(topic.topic_name, topic.partitions) for topic in member.assignment.topic_partitions] == [("t", [0, 1])]
-    assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID"]
+    assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID", "NONE"]
 
 
 @pytest.mark.full

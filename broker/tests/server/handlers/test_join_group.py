@@ -40,6 +40,19 @@ def test_the_member_is_named_after_its_client(ready: Node) -> None:
     assert join(ready, group="h", instance="i1").member_id.startswith("i1-")
 
 
+def test_a_protocol_that_is_listed_twice_is_not_offered(ready: Node) -> None:
+    request = join_request(version=3)
+    request.protocols *= 2
+    assert ready.ask(request, 3).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+
+
+def test_an_empty_protocol_name_is_returned_as_null(ready: Node) -> None:
+    request = join_request(version=9)
+    request.group_instance_id, request.protocols[0].name = "i", ""
+    response = ready.ask(request, 9)
+    assert (response.error_code, response.protocol_name) == (0, None)
+
+
 def test_a_join_waits_for_the_others(ready: Node) -> None:
     leader = stable(ready)
     asked = waiting(ready)

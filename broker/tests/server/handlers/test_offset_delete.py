@@ -8,6 +8,8 @@ topic t) and returns its JoinGroup response. `commit({topic: partitions})` build
 index, and `kept` returns a group's committed offsets.
 """
 
+from copy import deepcopy
+
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
@@ -46,6 +48,14 @@ def test_only_offsets_of_unsubscribed_topics_are_deleted(ready: Node) -> None:
         "none": ["UNKNOWN_TOPIC_OR_PARTITION"],
     }
     assert kept(ready) == {("t", 0): 10, ("u", 1): 11}
+
+
+def test_repeated_topics_are_merged_and_empty_ones_dropped(ready: Node) -> None:
+    for topic in ("t", "u"):
+        ready.topic(topic)
+    for asked, version in ((commit({"t": [0, 5], "u": []}), 9), (request({"t": [0, 5], "u": []}), 0)):
+        asked.topics += deepcopy(asked.topics)
+        assert [(topic.name, len(topic.partitions)) for topic in ready.ask(asked, version).topics] == [("t", 4)]
 
 
 def test_missing_offsets_topic_or_group_is_an_error(node: Node) -> None:

@@ -124,10 +124,10 @@ def test_the_last_session_leaves_nothing_in_memory_and_everything_stored(
     assert [change.batches for change in coordinator.written[-2:]] == [[(0, 0, 2, 1)], [(1, 2, 0, 1)]]
 
 
-def test_a_partition_that_is_named_twice_loses_no_acknowledgement(coordinator: Coordinator, holder: Member) -> None:
-    request = holder.acknowledge_request((0, 0, ACCEPT))
-    request.topics = [*request.topics, *holder.acknowledge_request((1, 2, ACCEPT)).topics]
-    assert (codes(partitions(holder.ask(request, 2))), coordinator.written[-1].start_offset) == (["NONE"], 3)
+def test_only_the_last_entry_of_a_repeated_partition_counts(coordinator: Coordinator, holder: Member) -> None:
+    request = holder.acknowledge_request((1, 2, ACCEPT))
+    request.topics = [*request.topics, *holder.acknowledge_request((0, 0, ACCEPT)).topics]
+    assert (codes(partitions(holder.ask(request, 2))), coordinator.written[-1].start_offset) == (["NONE"], 1)
 
 
 @pytest.mark.full

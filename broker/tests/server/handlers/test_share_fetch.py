@@ -31,7 +31,7 @@ from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, U
 
 from ..guarded import GUARDED, acl, grant
 from ..world import Node, batch, codes, running
-from .sharing import ACCEPT, RELEASE, Coordinator, Member, acquired, configure, partitions
+from .sharing import ACCEPT, RELEASE, RENEW, Coordinator, Member, acquired, configure, partitions
 from .test_fetch import delete, values
 
 
@@ -66,6 +66,26 @@ def test_max_bytes_covers_all_partitions_which_are_served_round_robin(node: Node
     node.pass_time(5)
     served = [[data.partition_index for data in partitions(member.fetch(max_bytes=1)) if data.records] for _ in range(3)]
     assert served == [[1], [2], [0]]
+
+
+def test_negative_limits_and_a_repeated_partition(node: Node) -> None:
+    node.produce("t", b"x")
+    assert codes([Member(node, indexes=(0, 0)).fetch()]) == ["INVALID_REQUEST"]
+    assert codes(partitions(Member(node).fetch(max_bytes=-1))) == ["INVALID_REQUEST"]
+    member = Member(node, indexes=(0, 7))
+    assert [codes(partitions(member.fetch(max_records=0))) for _ in range(2)] == [["UNKNOWN_TOPIC_OR_PARTITION"]] * 2
+    response = Member(node).fetch(max_records=-1)
+    assert (codes(partitions(response)), acquired(response)) == (["NONE"], [])
+
+
+def test_records_are_delivered_again_with_all_that_were_first_delivered_with_them(node: Node) -> None:
+    for _ in range(3):
+        node.produce("t", b"x")
+    member = Member(node)
+    member.fetch()
+    assert member.acknowledge((0, 0, RENEW), (0, 2, RELEASE), is_renew_ack=True) == "NONE"
+    assert acquired(member.fetch(max_records=1)) == [(0, 2, 2)]
+    assert codes([member.fetch(share_session_epoch=-1, share_acquire_mode=7)]) == ["NONE"]
 
 
 def test_unchanged_partition_is_reported_only_once(node: Node) -> None:

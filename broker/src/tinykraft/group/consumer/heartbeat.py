@@ -48,7 +48,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     if request.server_assignor is not None and request.server_assignor not in assignors:
         reason = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
         raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, reason)
-    if request.subscribed_topic_regex and epoch >= JOIN_EPOCH:
+    if request.subscribed_topic_regex and epoch == JOIN_EPOCH:  # An invalid join must not create or upgrade a group.
         check_regex(request.subscribed_topic_regex)
 
 
@@ -111,6 +111,8 @@ class Heartbeats:
         else:
             before = consumers.known_member(group, request.member_id, request.instance_id)
             _check_epoch(before, request.member_epoch, owned)
+            if request.subscribed_topic_regex:
+                check_regex(request.subscribed_topic_regex)
         member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)  # Reconcile.
         interval = consumers.setting(group, "heartbeat.interval.ms")
         regex = member.subscribed_topic_regex
@@ -146,9 +148,7 @@ class Heartbeats:
             return group.members.get(member_id) or ConsumerMember(member_id)
         if static.epoch == AWAY_EPOCH or static.is_classic:
             return self._consumers.replace_static(group, static, member_id)
-        # The same process is rejoining: it was fenced, or the response to its join was lost.
-        if static.member_id == member_id:
-            return static
+        # As in Kafka, this also refuses the member itself, if it was fenced or the response to its join was lost.
         reason = f"cannot join the group because the instance id is owned by {static.member_id} member."
         raise KafkaError(
             ErrorCode.UNRELEASED_INSTANCE_ID, f"Static member {member_id} with instance id {static.instance_id} {reason}"

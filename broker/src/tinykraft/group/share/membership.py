@@ -102,15 +102,18 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
 
     # Admin requests. Each method raises KafkaError, or calls `done` once.
 
-    def alter_offsets(self, group_id: str, start_offsets: Mapping[Partition, int], done: OnOutcome) -> None:
-        """Set the start offsets of an empty group, which is created if it does not exist."""
-        if group_id not in self.shard.groups and not start_offsets:
+    def alter_offsets(
+        self, group_id: str, start_offsets: Mapping[Partition, int], done: OnOutcome, *, create: bool = False
+    ) -> None:
+        """Set the start offsets of an empty group. A missing one is created if there are offsets, or with `create`."""
+        exists = group_id in self.shard.groups
+        if not (exists or start_offsets or create):
             done(ErrorCode.NONE, {})
             return
-        group = self.find(group_id) if group_id in self.shard.groups else self.create(group_id)
+        group = self.find(group_id) if exists else self.create(group_id)
         self._check_idle(group)
         # The new share states get the raised group epoch, which fences partition leaders that still have the old states.
-        self.refresh(group, new_epoch=bool(start_offsets))
+        self.refresh(group, new_epoch=exists and bool(start_offsets))
         self._states.initialize(group, start_offsets, self._exclusively(group, done))
 
     def delete_offsets(self, group: ShareGroup, topic_ids: frozenset[UUID], done: OnOutcome) -> None:

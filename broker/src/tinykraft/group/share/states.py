@@ -22,7 +22,7 @@ from tinykraft.group.share.group import ShareGroup, StatePartitions
 from tinykraft.metadata.image import MetadataImage
 
 NO_START = -1  # With this start offset, the partition's leader applies `share.auto.offset.reset`.
-# The epoch of a state that `restore` recreates. Every other state has a higher epoch, so `restore` never overwrites one.
+# The epoch of a state that `restore` recreates. No state has a lower epoch, so `restore` never overwrites one.
 RESTORED_EPOCH = 1
 RESTORE_RETRY_MS = 5_000
 Partition = tuple[UUID, int]  # A topic id and a partition index.

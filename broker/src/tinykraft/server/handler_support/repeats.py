@@ -1,10 +1,21 @@
 """Merges the topics and partitions that a message lists more than once, as Kafka does by collecting them in a map."""
 
-from collections.abc import Callable, Hashable, Iterable
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from operator import attrgetter
 from typing import Any, TypeVar
 
 Topic = TypeVar("Topic")
+# Kafka describes a group as often as it is named. This limit keeps a short request from causing a huge response.
+DESCRIPTIONS_MAX = 3
+
+
+def with_few_repeats(group_ids: Iterable[str]) -> Iterator[str]:
+    counts: Counter[str] = Counter()
+    for group_id in group_ids:
+        counts[group_id] += 1
+        if counts[group_id] <= DESCRIPTIONS_MAX:
+            yield group_id
 
 
 def without_repeats(

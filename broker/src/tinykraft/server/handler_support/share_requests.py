@@ -54,7 +54,7 @@ class ShareRequest:
         for topic in request.topics:
             for partition in topic.partitions:
                 key = SharePartitionKey(self.group_id, topic.topic_id, partition.partition_index)
-                self.named.setdefault(key, []).extend(partition.acknowledgement_batches)
+                self.named[key] = partition.acknowledgement_batches  # As in Kafka, the last entry of a partition counts.
         if sum(map(len, self.named.values())) > ACKNOWLEDGEMENT_BATCHES_MAX:
             why = f"a request has at most {ACKNOWLEDGEMENT_BATCHES_MAX} batches of acknowledgements"
             raise KafkaError(ErrorCode.INVALID_REQUEST, why)
@@ -95,6 +95,7 @@ class ShareRequest:
         outcomes: Outcomes = dict.fromkeys(named)
         # The extra count is for the loop below, so that `done` is not called before the loop ends.
         unsettled = len(named) + 1
+        has_valid = False
 
         def settle(key: SharePartitionKey | None, error: KafkaError | None) -> None:
             nonlocal unsettled
@@ -102,7 +103,8 @@ class ShareRequest:
                 outcomes[key] = error
             unsettled -= 1
             if not unsettled:
-                done(outcomes)
+                # Kafka confirms a partition without acknowledgements only if another one has valid ones.
+                done(outcomes if has_valid else {key: error for key, error in outcomes.items() if error is not None})
 
         work = 0
         for key, batches in named.items():
@@ -111,9 +113,11 @@ class ShareRequest:
                 yield
             work += WORK_OF_PARTITION + sum(len(batch.acknowledge_types) for batch in batches)
             try:
+                if key.topic_id in self._broker.metadata.image.names_by_id:  # UNKNOWN_TOPIC_ID takes precedence.
+                    _validate(batches, may_renew=self._request.is_renew_ack)
                 topic = self.topic_of(key)
-                _validate(batches, may_renew=self._request.is_renew_ack)
                 if batches:
+                    has_valid = True
                     manager.acknowledge(key, topic, self.member_id, batches, partial(settle, key))
                 else:
                     settle(key, None)

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from tinykraft_wire.client.exchange import response_class
+from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 
@@ -18,7 +19,8 @@ from tinykraft.share.state_requests import make_response, read_request
 
 def ask_coordinator(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     """Handle a small request at once (`finish`). For a large one return a generator, which runs between other requests."""
-    if not request.group_id or not all(topic.partitions for topic in request.topics):
+    has_empty_topic = not all(topic.partitions for topic in request.topics)
+    if not request.group_id or (has_empty_topic and request.API_KEY != ApiKey.INITIALIZE_SHARE_GROUP_STATE):
         return _response_class(request)()  # An invalid request gets an empty response.
     steps = _run_all(request, context, broker)
     return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps

@@ -11,11 +11,12 @@ from tinykraft_wire.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsResponsePartition,
     AlterShareGroupOffsetsResponseTopic,
 )
+from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.controller.risk_log import warn
 from tinykraft.controller.risks import of_share_offset_reset
-from tinykraft.group.share.states import NO_START, Codes, Partition
+from tinykraft.group.share.states import Codes, Partition
 from tinykraft.server.handler_support.share_admin import NO_SUCH_PARTITION, check_request, find_topic, shares_of
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
 
@@ -34,7 +35,9 @@ def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext, brok
         topics, start_offsets = _checked(request, context, broker)
         shares = shares_of(request.group_id, broker)  # The group's coordinator on this broker.
         exists = request.group_id in shares.shard.groups
-        shares.alter_offsets(request.group_id, start_offsets, altered)
+        shares.alter_offsets(
+            request.group_id, start_offsets, altered, create=any(topic.topic_id != ZERO_UUID for topic in topics)
+        )
     except KafkaError as error:
         return AlterShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)
     return DEFERRED  # The response is sent later, through `context.respond`.
@@ -44,10 +47,10 @@ def _checked(
     request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices
 ) -> tuple[list[AlterShareGroupOffsetsResponseTopic], dict[Partition, int]]:
     """Validate the request. Return the response's topics with the errors found, and the new offsets of the valid partitions."""
-    topics, start_offsets = [], {}
+    topics: dict[str, AlterShareGroupOffsetsResponseTopic] = {}
+    start_offsets = {}
     for asked in request.topics:
-        response = AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name)
-        topics.append(response)
+        response = topics.setdefault(asked.topic_name, AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name))
         topic, refusal = None, KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, NO_SUCH_PARTITION)
         try:
             topic = find_topic(asked.topic_name, READ_TOPIC, context, broker)
@@ -59,9 +62,6 @@ def _checked(
             response.partitions.append(result)
             if topic is None or partition.partition_index not in topic.partitions:
                 result.error_code, result.error_message = refusal.code, refusal.message
-            elif partition.start_offset < NO_START:
-                result.error_code = ErrorCode.INVALID_REQUEST
-                result.error_message = f"start offset {partition.start_offset} is negative; -1 stands for share.auto.offset.reset"
             else:
                 start_offsets[topic.topic_id, partition.partition_index] = partition.start_offset
-    return topics, start_offsets
+    return [topic for topic in topics.values() if topic.partitions or topic.topic_id != ZERO_UUID], start_offsets

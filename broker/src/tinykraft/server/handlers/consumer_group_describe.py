@@ -17,14 +17,14 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP
 from tinykraft.clock.slices import Steps
 from tinykraft.group.consumer.describe import described
 from tinykraft.metadata.features import why_no_consumer_groups
+from tinykraft.server.handler_support.repeats import with_few_repeats
 from tinykraft.server.handler_support.subscriptions import check_described
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 
 def handle(request: ConsumerGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    """Describe each group only once, so that a short request cannot cause an unbounded response."""
     groups: list[DescribedGroup] = []
-    for group_id in dict.fromkeys(request.group_ids):
+    for group_id in with_few_repeats(request.group_ids):
         if groups:
             yield  # Lets other requests run between two groups.
         try:

@@ -5,6 +5,7 @@ records that are already finished. An unknown value is -1. `handle` is a generat
 group. Kafka's counterpart: ``GroupCoordinatorService.describeShareGroupOffsets``.
 """
 
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
@@ -29,6 +30,7 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
 from tinykraft.clock.slices import Steps
 from tinykraft.group.share.group import ShareGroup
 from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
+from tinykraft.server.handler_support.repeats import DESCRIPTIONS_MAX
 from tinykraft.server.handler_support.share_admin import check_request, find_topic, shares_of
 from tinykraft.server.handlers.list_offsets import CONSUMER, LATEST
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
@@ -40,8 +42,7 @@ PartitionResponse = DescribeShareGroupOffsetsResponsePartition
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DescribeShareGroupOffsetsResponse()
     item_count = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
-    # A group's full list of topics is returned only once, so that a short request cannot cause an unbounded response.
-    listed: set[str] = set()
+    listed: Counter[str] = Counter()  # how often each group's full list of topics was asked for
     left = 1  # the pending groups, plus one until the loop below ends
 
     def settled() -> None:
@@ -52,9 +53,9 @@ def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, b
 
     for asked in request.groups:
         if asked.topics is None:
-            if asked.group_id in listed:
+            listed[asked.group_id] += 1
+            if listed[asked.group_id] > DESCRIPTIONS_MAX:
                 continue
-            listed.add(asked.group_id)
         group = DescribeShareGroupOffsetsResponseGroup(group_id=asked.group_id)
         response.groups.append(group)
         try:
@@ -81,14 +82,22 @@ def _wanted(
         named: dict[str, dict[int, None]] = {}  # Each topic and partition is described once.
         for topic in asked.topics:
             named.setdefault(topic.topic_name, {}).update(dict.fromkeys(topic.partitions))
+        for name, indexes in named.items():
+            is_valid = asked.group_id and min(indexes, default=-1) >= 0
+            if not is_valid and name in broker.metadata.image.topics and _may_see(name, context, broker):
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "name a group, and for each topic some partitions from 0 on")
         return [(name, list(indexes)) for name, indexes in named.items()]
-    group = shares_of(asked.group_id, broker).shard.groups.get(asked.group_id)
+    group = shares_of(asked.group_id, broker).shard.groups.get(asked.group_id) if asked.group_id else None
     names = broker.metadata.image.names_by_id
     return sorted(
         (names[topic_id], sorted(indexes))
         for topic_id, indexes in (group.partitions.initialized.items() if isinstance(group, ShareGroup) else ())
-        if topic_id in names and broker.authorizer.allows(context, DESCRIBE_TOPIC, names[topic_id], quiet=True)
+        if topic_id in names and _may_see(names[topic_id], context, broker)
     )
+
+
+def _may_see(topic: str, context: RequestContext, broker: BrokerServices) -> bool:
+    return broker.authorizer.allows(context, DESCRIBE_TOPIC, topic, quiet=True)
 
 
 class _Lookup:
@@ -119,7 +128,7 @@ class _Lookup:
 
     def begin(self) -> None:
         """Read the start offsets. This is skipped if `__share_group_state` does not exist, so that a query does not create it."""
-        if self._results and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
+        if self._results and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
             self._broker.persister.summarize(self._group.group_id, self._results, self._on_start_offsets)
         else:
             self._done()

@@ -11,8 +11,8 @@ NULL_PROTOCOL_SINCE = 7  # before this request version, the response's protocol 
 
 def handle(request: JoinGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     def respond(response: JoinGroupResponse) -> None:
-        if response.protocol_name is None and context.api_version < NULL_PROTOCOL_SINCE:
-            response.protocol_name = ""
+        if not response.protocol_name:
+            response.protocol_name = None if context.api_version >= NULL_PROTOCOL_SINCE else ""
         context.respond(response)
 
     # Kafka shows hosts as Java prints them, with a slash.

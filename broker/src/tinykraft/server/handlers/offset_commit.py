@@ -12,6 +12,7 @@ from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
 )
+from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.group.offsets import commit_error
@@ -24,7 +25,9 @@ TOPIC_IDS_SINCE = 10
 def handle(request: OffsetCommitRequest, context: RequestContext, broker: BrokerServices) -> OffsetCommitResponse | Deferred:
     refused = take_unknown(request, context, broker)
     if not any(topic.partitions for topic in request.topics):
-        return OffsetCommitResponse(topics=refused)
+        response = OffsetCommitResponse()
+        merge(response, refused)
+        return response
 
     risks = risk_log.of_commit(request, broker)  # warnings for the log, if this commit is a manual reset of the group's offsets
 
@@ -43,7 +46,7 @@ def take_unknown(
 ) -> list[OffsetCommitResponseTopic]:
     """Remove the partitions that do not exist or may not be read from the request, and return their error results."""
     refused: list[OffsetCommitResponseTopic] = []
-    request.topics = [_known(topic, context, broker, refused) for topic in request.topics]
+    request.topics = [topic for topic in request.topics if _known(topic, context, broker, refused).partitions]
     return refused
 
 
@@ -72,7 +75,7 @@ def _known(
         else:
             code = missing if found is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             absent.append(OffsetCommitResponsePartition(partition_index=item.partition_index, error_code=code))
-    if absent:
+    if absent or found is None:
         refused.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=absent))
     topic.partitions = kept
     return topic
@@ -80,13 +83,13 @@ def _known(
 
 def merge(response: OffsetCommitResponse, refused: list[OffsetCommitResponseTopic]) -> None:
     """Add the errors of the partitions that were refused here to the coordinator's response."""
-    by_key = {(topic.name, topic.topic_id): topic for topic in response.topics}
-    for topic in refused:
-        known = by_key.get((topic.name, topic.topic_id))
-        if known is not None:
+    if not refused:  # Only then does Kafka leave a repeated topic as it is.
+        return
+    by_key: dict[tuple[str, UUID], OffsetCommitResponseTopic] = {}
+    for topic in (*response.topics, *refused):
+        if (known := by_key.setdefault((topic.name, topic.topic_id), topic)) is not topic:
             known.partitions += topic.partitions
-        else:
-            response.topics.append(topic)
+    response.topics = list(by_key.values())
 
 
 def refuse(request: OffsetCommitRequest, version: int, error: KafkaError) -> OffsetCommitResponse:

@@ -9,6 +9,7 @@ from tinykraft_wire.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteResponse,
     OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
 )
 
 from tinykraft.authorizer.port import READ_TOPIC
@@ -16,7 +17,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 
 def handle(request: OffsetDeleteRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    refused: list[list[OffsetDeleteResponsePartition]] = []  # one list for each topic, in the order of the request
+    refused: dict[str, list[OffsetDeleteResponsePartition]] = {}  # by topic
     for topic in request.topics:
         found = broker.metadata.image.topics.get(topic.name)
         code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -24,13 +25,18 @@ def handle(request: OffsetDeleteRequest, context: RequestContext, broker: Broker
             found, code = None, ErrorCode.TOPIC_AUTHORIZATION_FAILED
         existing = found.partitions if found is not None else {}
         absent = [item.partition_index for item in topic.partitions if item.partition_index not in existing]
-        refused.append([OffsetDeleteResponsePartition(partition_index=index, error_code=code) for index in absent])
+        if absent or found is None:
+            results = refused.setdefault(topic.name, [])
+            results += [OffsetDeleteResponsePartition(partition_index=index, error_code=code) for index in absent]
         topic.partitions = [item for item in topic.partitions if item.partition_index in existing]
+    request.topics = [topic for topic in request.topics if topic.partitions]
 
     def respond(response: OffsetDeleteResponse) -> None:
-        if response.error_code == ErrorCode.NONE:
-            for result, unknown in zip(response.topics, refused, strict=True):
-                result.partitions += unknown
+        if refused and response.error_code == ErrorCode.NONE:
+            merged: dict[str, list[OffsetDeleteResponsePartition]] = {}
+            for name, results in (*((topic.name, topic.partitions) for topic in response.topics), *refused.items()):
+                merged.setdefault(name, []).extend(results)
+            response.topics = [OffsetDeleteResponseTopic(name=name, partitions=results) for name, results in merged.items()]
         context.respond(response)
 
     broker.groups.offset_delete(request, respond)

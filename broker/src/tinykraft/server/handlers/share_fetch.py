@@ -54,15 +54,22 @@ def handle(request: ShareFetchRequest, context: RequestContext, broker: BrokerSe
     return DEFERRED
 
 
+def _is_fetching(request: ShareFetchRequest) -> bool:
+    """Whether the request concerns the session's partitions, and does not only close the session or renew locks."""
+    return request.share_session_epoch != FINAL_EPOCH and not request.is_renew_ack
+
+
 def _validate(request: ShareFetchRequest, asked: ShareRequest) -> None:
     if request.is_renew_ack and (request.max_bytes or request.min_bytes or request.max_records or request.max_wait_ms):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "maxBytes, minBytes, maxRecords and maxWaitMs must be 0 if isRenewAck is true."
         )
-    if request.share_acquire_mode not in tuple(ShareAcquireMode):
+    if _is_fetching(request) and request.share_acquire_mode not in tuple(ShareAcquireMode):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"the acquire mode is 0 or 1, not {request.share_acquire_mode}")
     if request.share_session_epoch == INITIAL_EPOCH and any(asked.named.values()):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the request that opens a share session cannot acknowledge records")
+    if request.share_session_epoch == INITIAL_EPOCH and len(asked.named) < sum(len(topic.partitions) for topic in request.topics):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "the request that opens a share session must name each partition once")
     if sum(len(topic.partitions) for topic in request.forgotten_topics_data) > PARTITIONS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"a request forgets at most {PARTITIONS_MAX} partitions")
 
@@ -111,8 +118,8 @@ class PendingShareFetch:
         self._errors: dict[SharePartitionKey, KafkaError] = {}
         self._timer: Timer | None = None
         self._size = 0  # bytes of the acquired records
-        self._may_acquire = request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and self._max_bytes > 0
-        self._is_due = request.max_wait_ms <= 0  # respond now, with whatever is available
+        self._may_acquire = _is_fetching(request) and 0 not in (request.max_records, request.max_bytes)
+        self._is_due = request.max_wait_ms <= 0 or request.max_records < 0  # respond now, with whatever is available
         self._is_over = False  # the request is answered, or its client is gone
         # True while the fetch waits for its acknowledgements, a further step or the disk. Each ends with another attempt.
         self._is_busy = True
@@ -128,7 +135,7 @@ class PendingShareFetch:
         self._acknowledged = acknowledged
         if self._quota is not None and self._quota.throttle_ms(0):
             self._may_acquire = False
-        keys = list(self._session.partitions) if self._may_acquire else []
+        keys = list(self._session.partitions) if _is_fetching(self._request) else []
         steps = self._open_all(keys)
         if len(keys) > PARTITIONS_AT_ONCE:
             self._broker.slices.add(steps)  # run it in steps, between other requests
@@ -141,12 +148,20 @@ class PendingShareFetch:
                 yield
             if self._may_acquire:
                 self._open(key)
+            else:
+                try:
+                    self._asked.topic_of(key)
+                except KafkaError as error:
+                    self._fail(key, error)
         self._retry_completion()
 
     def _open(self, key: SharePartitionKey) -> None:
         cached = self._session.partitions[key]
         try:
-            self._leaders[key] = self._broker.share_partitions.open(key, self._asked.topic_of(key), is_new=cached.is_new)
+            topic = self._asked.topic_of(key)
+            if self._max_bytes < 0:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, f"maxBytes must be 0 or more, not {self._max_bytes}")
+            self._leaders[key] = self._broker.share_partitions.open(key, topic, is_new=cached.is_new)
             cached.is_new = False
         except KafkaError as error:
             self._fail(key, error)
@@ -286,6 +301,9 @@ class PendingShareFetch:
         for key in (*self._leaders, *self._errors):
             if cached := self._session.partitions.get(key):
                 reported += [key] if cached.must_report else []
+                cached.must_report = key in self._errors
+        if self._request.share_session_epoch == INITIAL_EPOCH:  # Kafka does not make up for what its first response omits.
+            for key, cached in self._session.partitions.items():
                 cached.must_report = key in self._errors
         topics: dict[UUID, list[PartitionData]] = {}
         hints = []

@@ -15,15 +15,15 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP
 from tinykraft.clock.slices import Steps
 from tinykraft.group.share.group import ShareMember
 from tinykraft.metadata.image import MetadataImage
+from tinykraft.server.handler_support.repeats import with_few_repeats
 from tinykraft.server.handler_support.share_admin import check_request, shares_of
 from tinykraft.server.handler_support.subscriptions import check_described
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 
 def handle(request: ShareGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    """Describe each group only once, so that a short request cannot cause an unbounded response."""
     groups = []
-    for group_id in dict.fromkeys(request.group_ids):
+    for group_id in with_few_repeats(request.group_ids):
         try:
             check_request(len(request.group_ids), broker)  # raises if share groups are off, or the request names too many
             group = _describe(group_id, context, broker)

@@ -47,7 +47,6 @@ def handle(
         return refuse(request, version, READ_GROUP.denial())
     commit = _as_commit(request)
     refused = take_unknown(commit, context, broker)  # removes unknown and unauthorized partitions, and returns their errors
-    commit.topics = [topic for topic in commit.topics if topic.partitions]
     if not commit.topics:
         return _response(OffsetCommitResponse(topics=refused), version)
 
