@@ -32,6 +32,8 @@ IDENTIFYING = (
     *("group_id", "member_id", "transactional_id", "resource_type", "resource_name", "user", "feature", "entity_type"),
 )
 READ_ONLY = ("*Describe*", "List*", "OffsetFetch", "OffsetForLeaderEpoch", "FindCoordinator", "ApiVersions", "ReadShare*")
+# A difference whose kind has one of these words shows that the states differ.
+DIVERGING = ("NONE", "epoch", "Heartbeat assignment", "acquired_records", "ShareFetch error_code: UNKNOWN_SERVER_ERROR")
 
 
 @dataclass
@@ -55,7 +57,7 @@ def have_diverged(step: Step, kafka: Values, ours: Values) -> bool:
     if _matches(step.api, READ_ONLY) or (step.api == "Fetch" and step.values.get("session_epoch", -1) == -1):
         return False
     return (kafka.get("outcome"), bool(errors(kafka))) != (ours.get("outcome"), bool(errors(ours))) or any(
-        "NONE" in difference.kind or "epoch" in difference.kind for difference in differences(step, kafka, ours)
+        word in difference.kind for difference in differences(step, kafka, ours) for word in DIVERGING
     )
 
 

@@ -10,6 +10,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from differential.comparison import Difference
+from differential.messages import Values, find
 
 MANUAL = Path(__file__).parents[2] / "docs" / "testing.md"
 TABLE_HEADER = "| here | Apache Kafka | what to do |\n|---|---|---|\n"
@@ -29,6 +30,10 @@ class Known:
     when: Callable[[Difference], bool] = lambda difference: True
     # Why it is not mended. An entry with `kinds` needs it.
     reason: str = ""
+
+
+def _deliveries(ranges: list[Values]) -> dict[int, int]:
+    return {offset: each["delivery_count"] for each in ranges for offset in range(each["first_offset"], each["last_offset"] + 1)}
 
 
 KNOWN = (
@@ -106,6 +111,76 @@ KNOWN = (
         kinds=("*GroupHeartbeat heartbeat_interval_ms: differs",),
         when=lambda difference: difference.ours == 250,
         reason="Rebalances end sooner (ADR 0065). The row on groups that assign partitions sooner warns of it.",
+    ),
+    Known(
+        "A classic group accepts a malformed subscription, and refuses a member whose protocols are all listed twice.",
+        "Either can stall the rebalance for good.",
+        "Use the assignors of a client library, or test on Kafka too.",
+        reason="Kafka means to ignore such a subscription, but fails with an exception. Sequences send neither.",
+    ),
+    Known(
+        "A share group's first member gets its partitions on joining.",
+        "It gets them with its next heartbeat.",
+        kinds=("ShareGroupHeartbeat assignment.topic_partitions: more here",),
+        when=lambda difference: difference.step.values["member_epoch"] == 0 and not difference.kafka,
+        reason="It saves a heartbeat interval (ADR 0065). The row on groups that assign partitions sooner warns of it.",
+    ),
+    Known(
+        "The oldest member succeeds a classic group's leader, and a member that changes its instance id keeps its partitions.",
+        "The successor is random, and that member gets none at first.",
+        reason="Chance and a bug in Kafka. Sequences avoid both.",
+    ),
+    Known(
+        "The first of `group.consumer.assignors` wins a tie between the members' choices.",
+        "Either may win, even another than the one that it describes.",
+        reason="Kafka's choice depends on the history of a hash map. Sequences have no ties.",
+    ),
+    Known(
+        "A delayed write of a share partition's state cannot undo progress.",
+        "It can lower the start offset, or make a finished record available.",
+        reason="Finished records stay finished (ADR 0066). Sequences send no such write.",
+    ),
+    Known(
+        "Neighbouring records that are delivered again form one range.",
+        "After a partial acknowledgement or acquisition, each has its own.",
+        kinds=("ShareFetch responses.partitions.acquired_records: fewer here",),
+        when=lambda difference: _deliveries(difference.kafka) == _deliveries(difference.ours),
+        reason="The same records are acquired, with the same delivery counts.",
+    ),
+    Known(
+        "A share fetch returns only batches with acquired records.",
+        "It also returns those between them.",
+        kinds=("ShareFetch responses.partitions.records: fewer here",),
+        when=lambda difference: (
+            len(ours := difference.ours) > 1 and (ours[0], ours[-1]) == (difference.kafka[0], difference.kafka[-1])
+        ),
+        reason="Clients skip records that are not acquired, as they must within a batch on both.",
+    ),
+    Known(
+        "A reset of a share group's offsets raises the group's epoch.",
+        "The epoch stays.",
+        reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a reset.",
+    ),
+    Known(
+        "Resetting a negative partition of a share group gets `UNKNOWN_TOPIC_OR_PARTITION`.",
+        "The whole request fails with an exception.",
+        kinds=("AlterShareGroupOffsets error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
+        when=lambda difference: min(find(difference.step.values, "partition_index"), default=0) < 0,
+        reason="Both refuse the partition. Kafka checks only the upper bound.",
+    ),
+    Known(
+        "A share group's offset in a partition that does not exist is described at once, as -1.",
+        "The same answer comes after several retries.",
+        kinds=("DescribeShareGroupOffsets: waits on Kafka, NONE here",),
+        when=lambda difference: any(index > 0 for index in find(difference.ours, "partition_index")),  # Its topic has one.
+        reason="Kafka's client of the share coordinator takes the partition for one whose metadata is late.",
+    ),
+    Known(
+        "An unknown topic id in a share session gets `UNKNOWN_TOPIC_ID`.",
+        "The whole request fails with an exception.",
+        kinds=("Share[FA]* error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
+        when=lambda difference: not all(symbol.startswith("<id of") for symbol in find(difference.step.values, "topic_id")),
+        reason="Kafka means to answer as we do, but first asks its authorizer about a topic without a name.",
     ),
     Known(
         "A share partition's start offset is stored before the first delivery, and is current.",

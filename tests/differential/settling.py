@@ -32,6 +32,11 @@ def settle(target: Target, symbols: Symbols, api: str, request: Values, answer: 
         poll(lambda: _replicas_agree(target, symbols))
     if api == "ShareGroupHeartbeat" and succeeded(answer) and answer["member_epoch"] > 0:
         poll(lambda: _has_initialized_shares(target, request), 1)
+    if api in ("ShareFetch", "ShareAcknowledge") and request["share_session_epoch"] in (-1, 0):
+        # Kafka loads a state, and releases a closed session's records, in the background. These reads queue behind that work.
+        groups = [{"group_id": "absent", "topics": [{"topic_name": "shared-b", "partitions": [0]}]}]
+        for _ in range(2):
+            target.ask("DescribeShareGroupOffsets", groups=groups)
 
 
 def _has_written_markers(target: Target, transactional_id: str) -> bool:

@@ -16,6 +16,8 @@ from differential.target import Target
 
 def _may_be_slowness(difference: Difference, trace: Trace) -> bool:
     """Whether a late answer, which was taken for a wait, can be the cause."""
+    if difference.step.api == "ShareFetch" and difference.step.values["max_wait_ms"]:  # Its short wait may have run out.
+        return True
     return difference.kind.endswith("waits here") or any(answer == WAITS for _, answer in trace[: difference.step.number])
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from differential.brokers import WAITS
 from differential.families.offsets import GROUP_ID, Offsets
 from differential.family import action
-from differential.messages import Values, succeeded
+from differential.messages import Values, find, succeeded
 from differential.session import LONG_WAIT_MS, Step
 from tinykraft_wire.client.consumer_protocol import encode_assignment, encode_subscription
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -27,8 +27,9 @@ class Member:
 
 
 class ClassicGroups(Offsets):
-    # A rebalance timeout of zero would expire at some point during the next requests.
-    keep = ("rebalance_timeout_ms",)
+    # A rebalance timeout of zero would expire at some point during the next requests. A repeated protocol or a malformed
+    # subscription leaves a group on Kafka that never ends its rebalance, and cannot be deleted.
+    keep = ("rebalance_timeout_ms", "protocols[]", "metadata")
 
     def begin(self) -> None:
         self.members = [Member(self.pick(None, None, f"instance-{index}")) for index in range(2)]
@@ -58,7 +59,8 @@ class ClassicGroups(Offsets):
     @action(5)
     def join(self) -> None:
         member = self.member()
-        protocols = [{"name": name, "metadata": SUBSCRIPTION} for name in self.pick(["range"], ["range"], ["sticky", "range"])]
+        names = self.pick(*[["range"]] * 12, *[["sticky", "range"]] * 5, ["range", "sticky"], [])
+        protocols = [{"name": name, "metadata": self.pick(*[SUBSCRIPTION] * 9, "")} for name in names]
         request = {"group_id": GROUP_ID, "protocol_type": "consumer", "protocols": protocols, "reason": self.pick(None, "test")}
         request |= {"session_timeout_ms": LONG_WAIT_MS, "rebalance_timeout_ms": LONG_WAIT_MS}
         self.note(member, answer := self.send("JoinGroup", **request, **member.identity))
@@ -81,6 +83,9 @@ class ClassicGroups(Offsets):
 
     @action()
     def leave(self) -> None:
+        # Of several remaining members, Kafka elects a leader by their random ids.
+        if len(find(self.send("DescribeGroups", exact=True, groups=[GROUP_ID]), "member_id")) > 2:
+            return
         member = self.member()
         leaving = [member.identity | {"reason": self.pick(None, "done")}]
         answer = self.send("LeaveGroup", group_id=GROUP_ID, member_id=member.member_id, members=leaving)

@@ -15,6 +15,7 @@ class ConsumerGroups(Offsets):
         self.epochs: dict[str, int] = defaultdict(int)
         self.assigned: dict[str, list[Values]] = defaultdict(list)
         self.instances = {member: self.pick(None, None, f"instance-{member}") for member in MEMBERS}
+        self.assignor = self.pick("range", "uniform")  # On Kafka, the history of a hash map decides a tie.
 
     def membership(self) -> tuple[str, int, str | None]:
         member = self.pick(*MEMBERS)
@@ -24,6 +25,9 @@ class ConsumerGroups(Offsets):
         identity = {"group_id": GROUP_ID, "member_id": member, "member_epoch": epoch, "instance_id": self.instances[member]}
         # Kafka resolves a valid regular expression in the background, and a short rebalance timeout expires there.
         keep = ["subscribed_topic_regex", "rebalance_timeout_ms"]
+        # If a member rejoins with another instance id, Kafka looks for its target under that id, and finds none. A member
+        # without an id gets a random one, on which the assignment depends.
+        keep += [] if epoch else ["instance_id", "member_id"]
         answer = self.send("ConsumerGroupHeartbeat", keep=keep, **identity, **values)
         self.epochs[member] = max(0, answer["member_epoch"]) if succeeded(answer) else self.pick(0, self.epochs[member])
         if answer.get("assignment"):
@@ -38,7 +42,7 @@ class ConsumerGroups(Offsets):
             changed = self.pick({}, {}, {}, {}, subscription, {"subscribed_topic_regex": self.pick("(", "")})
             self.beat(member, self.epochs[member], topic_partitions=self.pick(None, *[self.assigned[member]] * 3), **changed)
         else:
-            options = {"server_assignor": self.pick(None, "range", "uniform"), "rack_id": self.pick(None, "north")}
+            options = {"server_assignor": self.pick(None, self.assignor, self.assignor), "rack_id": self.pick(None, "north")}
             timeout = self.pick(-1, *[LONG_WAIT_MS] * 20)
             self.beat(member, 0, rebalance_timeout_ms=timeout, topic_partitions=[], **subscription, **options)
 

@@ -5,6 +5,7 @@ from differential.messages import Values
 from differential.target import GROUP, SHARED_TOPICS
 
 GROUP_ID = "~g"
+TOO_LONG = "m" * 4097
 
 
 class Offsets(Family):
@@ -19,9 +20,13 @@ class Offsets(Family):
     def commit(self) -> None:
         member, epoch, instance = self.membership() if self.chance(0.7) else ("", -1, None)
         partition = {"partition_index": self.pick(0, 0, 1), "committed_offset": self.pick(0, 3, 99)}
-        partition |= {"committed_leader_epoch": self.pick(-1, 0), "committed_metadata": self.pick("", "note", "m" * 4097)}
+        partition |= {"committed_leader_epoch": self.pick(-1, 0), "committed_metadata": self.pick("", "note", TOO_LONG)}
         sender = {"member_id": member, "generation_id_or_member_epoch": epoch, "group_instance_id": instance}
-        self.send("OffsetCommit", group_id=GROUP_ID, topics=[self.named(self.topic()) | {"partitions": [partition]}], **sender)
+        topics, is_refused = [self.named(self.topic()) | {"partitions": [partition]}], partition["committed_metadata"] == TOO_LONG
+        # If a commit creates a group and stores nothing, Kafka shows that group only after the next write of any other group.
+        if is_refused and epoch < 0:
+            topics.append(self.named("shared-a") | {"partitions": [{"partition_index": 1}]})
+        self.send("OffsetCommit", exact=is_refused, group_id=GROUP_ID, topics=topics, **sender)
 
     @action(2)
     def fetch_offsets(self) -> None:
