@@ -157,6 +157,13 @@ KNOWN = (
         reason="Clients skip records that are not acquired, as they must within a batch on both.",
     ),
     Known(
+        "A share fetch takes a `batch_size` below 1 for 1.",
+        "It can return ranges that overlap, or end before they begin.",
+        kinds=("ShareFetch responses.partitions.acquired_records: fewer here",),
+        when=lambda difference: any(each["first_offset"] > each["last_offset"] for each in difference.kafka),
+        reason="A bug in Kafka, if the start offset lies within a batch.",
+    ),
+    Known(
         "A reset of a share group's offsets raises the group's epoch.",
         "The epoch stays.",
         reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a reset.",

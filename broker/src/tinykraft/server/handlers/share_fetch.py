@@ -119,7 +119,7 @@ class PendingShareFetch:
         self._timer: Timer | None = None
         self._size = 0  # bytes of the acquired records
         self._may_acquire = _is_fetching(request) and 0 not in (request.max_records, request.max_bytes)
-        self._is_due = request.max_wait_ms <= 0 or request.max_records < 0  # respond now, with whatever is available
+        self._is_due = request.max_wait_ms <= 0  # respond now, with whatever is available
         self._is_over = False  # the request is answered, or its client is gone
         # True while the fetch waits for its acknowledgements, a further step or the disk. Each ends with another attempt.
         self._is_busy = True
@@ -210,7 +210,8 @@ class PendingShareFetch:
         is_enough |= any(read.found.last < leader.partition.log.active.base_offset for leader, read in found)
         is_enough |= self._has_backlog and bool(found)
         is_due = self._is_due or not self._leaders or not self._may_acquire
-        is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
+        needs_nothing = self._request.min_bytes <= 0 or self._request.max_records < 0
+        is_due |= needs_nothing and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
         if acquired or is_due:
             self._respond(acquired)
