@@ -22,6 +22,7 @@ import pytest
 from repeats import soak_after
 from tinykraft.config.broker import BrokerConfig, Endpoint
 from tinykraft.config.sources import SHIPPED
+from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.node.voters import check_may_found, format_voter, write_initial_voters
 from tinykraft.raft.kraft_version import voter_sets
@@ -29,6 +30,7 @@ from tinykraft.raft.snapshots import control_batch
 from tinykraft.raft.voter_set import Voter, VoterSet
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages import begin_quorum_epoch as begin
 from tinykraft_wire.protocol.messages import vote
 from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from tinykraft_wire.protocol.messages.raft_records import KRaftVersionRecord
@@ -442,6 +444,43 @@ def test_a_candidate_that_knows_another_directory_stops_the_only_voter_only_if_i
     assert bool(nodes[1].fatal) is is_ahead
 
 
+@pytest.mark.parametrize(
+    ("leader_id", "epoch", "topic_name", "times"),
+    [
+        (5, 1, METADATA_TOPIC, 1),
+        (5, 0, METADATA_TOPIC, 2),
+        (5, -1, METADATA_TOPIC, 2),
+        (-1, 9, METADATA_TOPIC, 2),
+        (1, 9, METADATA_TOPIC, 2),
+        (5, 9, "t", 2),
+    ],
+)
+def test_a_stale_or_impossible_leader_does_not_stop_the_only_voter(
+    leader_id: int, epoch: int, topic_name: str, times: int
+) -> None:
+    nodes, context = Nodes(1), Mock(api_version=1)
+    nodes[1].kill()
+    nodes.start(1)
+    driver = nodes[1].broker.driver
+    data = begin.PartitionData(leader_id=leader_id, leader_epoch=epoch, voter_directory_id=UUID(int=500))
+    topics = [begin.TopicData(topic_name=topic_name, partitions=[data])]
+    for _ in range(times):
+        driver.handle_begin_quorum_epoch(begin.BeginQuorumEpochRequest(cluster_id=CLUSTER_ID, voter_id=1, topics=topics), context)
+        nodes.run(4000)
+    assert (context.respond.call_count, nodes[1].fatal, driver.is_leader) == (times, [], True)
+
+
+def test_a_candidate_with_an_impossible_log_does_not_stop_the_only_voter() -> None:
+    nodes = Nodes(1)
+    ballot = vote.PartitionData(replica_id=5, voter_directory_id=UUID(int=500), last_offset_epoch=99)
+    request = vote.VoteRequest(
+        cluster_id=CLUSTER_ID, voter_id=1, topics=[vote.TopicData(topic_name=METADATA_TOPIC, partitions=[ballot])]
+    )
+    nodes[1].broker.driver.handle_vote(request, Mock(api_version=2))
+    nodes.run(100)
+    assert nodes[1].fatal == []
+
+
 def test_a_voter_warns_while_its_settings_name_no_other_voter(caplog: pytest.LogCaptureFixture) -> None:
     nodes = Nodes(1)
     nodes[1].kill()
@@ -469,6 +508,9 @@ def test_a_voter_that_founds_a_second_cluster_does_not_depose_the_leader() -> No
     nodes.run(5000)
     assert nodes[2].fatal == nodes[3].fatal == []
     assert nodes[2].broker.driver.leader_id in (2, 3)
+    # The leader's epoch is the earlier one, but it goes on announcing it.
+    assert nodes[2].broker.driver.epoch < nodes[1].broker.driver.epoch
+    assert "runs as a quorum of its own" in nodes[1].fatal[-1]
 
 
 def test_a_voter_that_founds_a_second_cluster_does_not_mix_the_two_logs() -> None:

@@ -240,7 +240,8 @@ def test_only_an_up_to_date_log_gets_a_vote(last_epoch: int, last_offset: int, g
     [
         (Vote(9, 50, 4, 10, False), ErrorCode.INCONSISTENT_VOTER_SET),
         (Vote(1, 50, 4, 10, False), ErrorCode.INCONSISTENT_VOTER_SET),
-        (Vote(2, 3, 3, 10, False), ErrorCode.FENCED_LEADER_EPOCH),
+        (Vote(2, 3, 2, 10, False), ErrorCode.FENCED_LEADER_EPOCH),
+        (Vote(9, 3, 3, 10, False), ErrorCode.INVALID_REQUEST),
         (Vote(2, 5, 5, 10, False), ErrorCode.INVALID_REQUEST),
         (Vote(2, 5, -1, 10, False), ErrorCode.INVALID_REQUEST),
     ],

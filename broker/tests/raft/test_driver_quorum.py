@@ -352,7 +352,10 @@ def test_vote_with_a_wrong_cluster_voter_or_epoch_is_rejected(
     target = quorum.nodes[1]
     epoch = quorum.leader.driver.epoch
     ballot = Ballot(
-        replica_epoch=epoch - 1 if candidate == 2 else epoch + 50, replica_id=candidate, last_offset_epoch=0, last_offset=0
+        replica_epoch=epoch - 1 if candidate == 2 else epoch + 50,
+        replica_id=candidate,
+        last_offset_epoch=0,
+        pre_vote=candidate == 2,
     )
     request = VoteRequest(
         cluster_id=cluster, voter_id=voter, topics=[Ballots(topic_name="__cluster_metadata", partitions=[ballot])]

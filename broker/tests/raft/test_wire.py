@@ -134,7 +134,7 @@ def test_request_for_another_partition_is_rejected() -> None:
         topic = TopicData(topic_name=name, partitions=[PartitionData(partition_index=index, replica_id=2)])
         with pytest.raises(KafkaError) as caught:
             WIRE.asked_by(VoteRequest(topics=[topic]), 2)
-        assert caught.value.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        assert caught.value.code is ErrorCode.INVALID_REQUEST
 
 
 @pytest.mark.parametrize(("version", "code"), [(12, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), (13, ErrorCode.UNKNOWN_TOPIC_ID)])

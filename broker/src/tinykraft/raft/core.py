@@ -425,6 +425,8 @@ class RaftCore:
 
     def _vote_error(self, vote: Vote) -> ErrorCode:
         """Validate a Vote request. NONE does not mean that the vote is granted; `may_grant` decides that."""
+        if not vote.is_well_formed:
+            return ErrorCode.INVALID_REQUEST
         if not self._is_for_this_directory(vote):
             return ErrorCode.INVALID_VOTER_KEY
         # A dynamic quorum may need this vote before this replica has fetched the record that adds it, or the candidate.
@@ -433,11 +435,6 @@ class RaftCore:
             return ErrorCode.INCONSISTENT_VOTER_SET
         if vote.epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
-        if vote.epoch < 0 or vote.last_epoch < 0 or vote.last_offset < 0 or vote.last_epoch > vote.epoch:
-            return ErrorCode.INVALID_REQUEST
-        if not vote.pre_vote and vote.last_epoch == vote.epoch:
-            # The candidate's log has records of the epoch that it asks votes for, so that epoch has already had a leader.
-            return ErrorCode.INVALID_REQUEST
         return ErrorCode.NONE
 
     def may_grant(self, vote: Vote, now: int) -> bool:

@@ -21,9 +21,7 @@ from uuid import UUID
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
 from tinykraft_wire.protocol import codec, message
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage, Voter
-from tinykraft_wire.protocol.messages.vote import VoteRequest
 from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
@@ -64,8 +62,9 @@ from tinykraft.raft.misfits import Misfits
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.publication import Done, MetadataListener, NotReadable, Publication
 from tinykraft.raft.quorum_log import QuorumLog
-from tinykraft.raft.requests import QuorumRequestContext, Requests
+from tinykraft.raft.requests import Requests
 from tinykraft.raft.roles import Role
+from tinykraft.raft.second_cluster import SecondCluster
 from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.snapshot_transfer import Download
 from tinykraft.raft.snapshots import SnapshotStore, control_batch
@@ -73,7 +72,7 @@ from tinykraft.raft.snapshotting import Records, Snapshotting
 from tinykraft.raft.voter_changes import VoterChanges
 from tinykraft.raft.voter_history import VoterHistory
 from tinykraft.raft.voter_set import NO_DIRECTORY, VoterSet
-from tinykraft.raft.wire import Wire, refusal
+from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import Buffer, Storage
 
 log = logging.getLogger("tinykraft.raft")
@@ -192,6 +191,7 @@ class RaftDriver(Requests):
         self._pumping = self._again = False  # Whether `pump` is running, and whether it needs another round.
         self._has_new_appends = False
         self._misfits = Misfits(self.core.node_id, self.addresses)  # Logs misconfigured peers.
+        self._second_cluster = SecondCluster(self.core, self.settings.timing.check_quorum_ms, self._leave_quorum)
         # A token that identifies the current snapshot download. A download that holds another token is stale.
         self._download_wanted: object = None
         self._timer: Timer | None = None
@@ -335,34 +335,6 @@ class RaftDriver(Requests):
         """Make a static quorum dynamic; `when_committed` tells when that is done. Raises KafkaError if it is refused."""
         self.voter_changes.upgrade(self._membership.own, validate_only=validate_only)
 
-    def handle_begin_quorum_epoch(self, request: BeginQuorumEpochRequest, context: QuorumRequestContext) -> None:
-        if not self._stop_second_cluster(request, context):
-            super().handle_begin_quorum_epoch(request, context)
-
-    def handle_vote(self, request: VoteRequest, context: QuorumRequestContext) -> None:
-        # Only a candidate with a longer log may stop this node. A removed voter that was down may know an outdated directory id.
-        own = (self.quorum_log.last_epoch, self.quorum_log.end_offset)
-        is_ahead = any((data.last_offset_epoch, data.last_offset) > own for topic in request.topics for data in topic.partitions)
-        if not (is_ahead and self._stop_second_cluster(request, context)):
-            super().handle_vote(request, context)
-
-    def _stop_second_cluster(self, request: BeginQuorumEpochRequest | VoteRequest, context: QuorumRequestContext) -> bool:
-        """Stop this node and return True if it runs as a sole voter, but a voter of its cluster knows it by another directory."""
-        core = self.core
-        if not core.is_sole_voter or (request.cluster_id, request.voter_id) != (self.wire.cluster_id, core.node_id):
-            return False
-        directories = {data.voter_directory_id for topic in request.topics for data in topic.partitions}
-        if directories <= {NO_DIRECTORY, core.directory_id}:
-            return False
-        context.respond(refusal(request, ErrorCode.INVALID_VOTER_KEY))
-        if not self._stopped:
-            self._leave_quorum(
-                f"node {core.node_id} runs as a quorum of its own, but its cluster has other voters, which know it by "
-                "another directory. If it has lost its disk, move its log.dirs aside, name the other controllers in "
-                "controller.quorum.bootstrap.servers, remove controller.quorum.voters, and start it again"
-            )
-        return True
-
     def _append_control(self, records: Sequence[message.Record], done: Done) -> None:
         batch = control_batch(records, self.clock.wall_ms(), self.log.log_end_offset, self.core.epoch)
         self._append_batch(batch, done)
@@ -502,6 +474,8 @@ class RaftDriver(Requests):
 
     def _leave_quorum(self, reason: str) -> None:
         """Stop sending and writing, since following the leader would damage this node's data, and report that as fatal."""
+        if self._stopped:
+            return
         self._stopped = True
         self._snapshotting.stop()
         log.critical("%s", reason)

@@ -40,6 +40,11 @@ class Vote:
     directory_id: UUID = NO_DIRECTORY
     voter_directory_id: UUID = NO_DIRECTORY
 
+    @property
+    def is_well_formed(self) -> bool:
+        """Whether a candidate can have such a log. Records of the epoch that it asks real votes for would have had a leader."""
+        return self.last_offset >= 0 and 0 <= self.last_epoch <= (self.epoch if self.pre_vote else self.epoch - 1)
+
 
 @dataclass(frozen=True, slots=True)
 class VoteResponse:

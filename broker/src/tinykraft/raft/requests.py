@@ -29,6 +29,7 @@ from tinykraft.raft.leader_state import UNKNOWN, Progress
 from tinykraft.raft.messages import AnyResponse, BeginEpoch, EndEpoch, Fetch, Request, Vote
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.quorum_log import QuorumLog
+from tinykraft.raft.second_cluster import SecondCluster
 from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.voter_changes import VoterChanges
 from tinykraft.raft.voter_set import NO_DIRECTORY
@@ -53,8 +54,9 @@ class QuorumRequestContext(Protocol):
 class Requests:
     """The base class of `RaftDriver` with its request handlers. `on_observed` has the driver carry out what the core decided."""
 
-    address_book: AddressBook  # `RaftDriver` sets these two attributes.
+    address_book: AddressBook  # `RaftDriver` sets these three attributes.
     voter_changes: VoterChanges
+    _second_cluster: SecondCluster
 
     def __init__(
         self,
@@ -101,6 +103,14 @@ class Requests:
         except KafkaError as error:
             context.respond(wire.refusal(request, error.code))
             return
+        now = self.clock.monotonic_ms()
+        if (
+            isinstance(asked, Vote | BeginEpoch)
+            and (request.cluster_id, request.voter_id) == (self.wire.cluster_id, self.core.node_id)
+            and self._second_cluster.observe(asked, now)
+        ):
+            context.respond(wire.refusal(request, ErrorCode.INVALID_VOTER_KEY))
+            return
         asker = _asker(asked)
         # The sender is a cluster node if it is another voter, or fetches with a node id (not negative) other than ours.
         if asker in self.core.peers or (isinstance(asked, Fetch) and 0 <= asker != self.core.node_id):
@@ -108,7 +118,6 @@ class Requests:
         self._tokens += 1
         token = self._tokens
         self._asked[token] = request, context
-        now = self.clock.monotonic_ms()
         if isinstance(asked, Vote):
             self.core.observe_vote(token, asked, now)
         elif isinstance(asked, BeginEpoch):
@@ -159,7 +168,9 @@ class Requests:
             known = topic.topic_name == METADATA_TOPIC and len(request.topics) == len(topic.partitions) == 1
             partitions = [self._describe(item.partition_index, known=known) for item in topic.partitions]
             topics.append(quorum.ResponseTopicData(topic_name=topic.topic_name, partitions=partitions))
-        self._send_description(quorum.DescribeQuorumResponse(error_message=None, topics=topics, nodes=self._nodes()), context)
+        codes = [data.error_code for topic in topics for data in topic.partitions]
+        nodes = self._nodes() if codes and ErrorCode.UNKNOWN_TOPIC_OR_PARTITION not in codes else []
+        self._send_description(quorum.DescribeQuorumResponse(error_message=None, topics=topics, nodes=nodes), context)
 
     @staticmethod
     def _send_description(outcome: Outcome, context: QuorumRequestContext) -> None:

@@ -162,14 +162,21 @@ class VoterChanges:
         """Handle UpdateRaftVoter. A static quorum has nothing to store, but reports success, or Apache Kafka would retry."""
         if request.cluster_id not in (None, self._cluster_id):
             return ErrorCode.INCONSISTENT_CLUSTER_ID
-        if not self._core.voter_set.is_dynamic:
-            return ErrorCode.NONE if self._core.leader is not None else ErrorCode.NOT_LEADER_OR_FOLLOWER
         if request.current_leader_epoch != self._core.epoch:
             is_older = request.current_leader_epoch < self._core.epoch
             return ErrorCode.FENCED_LEADER_EPOCH if is_older else ErrorCode.UNKNOWN_LEADER_EPOCH
         levels = request.k_raft_version_feature.min_supported_version, request.k_raft_version_feature.max_supported_version
+        voter = Voter(request.voter_id, request.voter_directory_id, endpoints_of(request.listeners), levels)
         try:
-            self.update(Voter(request.voter_id, request.voter_directory_id, endpoints_of(request.listeners), levels))
+            self._leader()
+            if voter.node_id < 0 or voter.directory_id == NO_DIRECTORY or not 0 <= levels[0] <= levels[1]:
+                raise KafkaError(ErrorCode.INVALID_REQUEST)
+            if self._core.voter_set.is_dynamic:
+                self.update(voter)
+            elif levels[0] > 0 or voter.address(self._settings.listener_name) is None:
+                raise KafkaError(ErrorCode.INVALID_REQUEST)
+            elif voter.node_id not in self._core.voters:
+                raise KafkaError(ErrorCode.VOTER_NOT_FOUND)
         except KafkaError as error:
             return error.code
         return ErrorCode.NONE

@@ -347,5 +347,5 @@ def _partition(request: Any) -> Any:
     topic = _only(request.topics)
     data = _only(topic.partitions)
     if topic.topic_name != METADATA_TOPIC or data.partition_index != 0:
-        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"the quorum has only partition 0 of {METADATA_TOPIC}")
     return data

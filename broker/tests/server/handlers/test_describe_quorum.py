@@ -34,5 +34,5 @@ def test_every_version_reports_the_leader_and_voters(node: Node, version: int, l
 @pytest.mark.parametrize(("topic", "index"), [("__cluster_metadata", 1), ("t", 0)])
 def test_partition_other_than_the_metadata_log_is_rejected(node: Node, topic: str, index: int) -> None:
     node.topic("t")
-    responses = node.ask(request(topic, index)).topics[0].partitions
-    assert codes(responses) == ["UNKNOWN_TOPIC_OR_PARTITION"]
+    response = node.ask(request(topic, index))
+    assert (codes(response.topics[0].partitions), response.nodes) == (["UNKNOWN_TOPIC_OR_PARTITION"], [])
