@@ -322,3 +322,20 @@ def test_invalid_alter_configs_requests_are_rejected(raw: Raw, existing: str) ->
         (replace("", kind=BROKER), "INVALID_CONFIG"),
     ]
     assert [codes(raw, request)[0][1] for request, _ in cases] == [code for _, code in cases]
+
+
+def test_duplicate_topic_is_refused_as_such_even_without_time(raw: Raw, existing: str) -> None:
+    grown = [CreatePartitionsTopic(name=existing, count=3, assignments=None)] * 2
+    for request in (create(topic(existing), topic(existing)), delete(existing, existing), CreatePartitionsRequest(topics=grown)):
+        request.timeout_ms = 0
+        assert codes(raw, request) == [(existing, "INVALID_REQUEST")]
+
+
+def test_unknown_resource_type_fails_the_whole_description(raw: Raw, existing: str) -> None:
+    resources = [DescribeConfigsResource(resource_type=kind, resource_name=existing) for kind in (TOPIC, 3)]
+    assert codes(raw, DescribeConfigsRequest(resources=resources)) == [(existing, "INVALID_REQUEST")] * 2
+
+
+def test_created_topic_echoes_its_settings_as_they_were_given(raw: Raw, target: Target) -> None:
+    (result,) = raw.ask(create(topic(target.fresh("echo"), segment_ms=" +7 "), validate_only=True)).topics
+    assert {config.name: config.value for config in result.configs}["segment.ms"] == " +7 "

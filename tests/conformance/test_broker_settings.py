@@ -155,3 +155,18 @@ def test_one_request_alters_a_topic_and_a_broker_and_reports_a_missing_topic(
         errors = [futures[resource].exception(30) for resource in resources]
         assert [error and error.args[0].code() for error in errors] == expected
     wait_until(lambda: stored(raw, BROKER_1) == {RELOGIN: "58000"}, "the setting to be described")
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "in_force"),
+    [
+        ("log.retention.bytes", " +07 ", "7"),
+        ("log.cleaner.min.cleanable.ratio", "NaN", "NaN"),
+        ("log.cleaner.io.max.bytes.per.second", "+Infinity", "Infinity"),
+    ],
+)
+def test_text_is_stored_as_given_and_parsed_for_the_value_in_force(raw: Raw, name: str, text: str, in_force: str) -> None:
+    assert alter(raw, ALL_BROKERS, {name: text}) == "NONE"
+    wait_until(lambda: describe(raw, BROKER_1)[name].value == in_force, "the setting to be applied")
+    assert describe(raw, BROKER_1)[name].synonyms[0].value == text
+    assert stored(raw, ALL_BROKERS) == {name: text}

@@ -252,15 +252,20 @@ def test_registration_needs_valid_directories_that_no_other_broker_has(directori
             ErrorCode.UNSUPPORTED_VERSION,
         ),
         ([supported("metadata.version", 7, METADATA_VERSION - 1), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
+        ([METADATA_FEATURE, *OTHER_FEATURES, supported("new.version", 1, 2)], ErrorCode.UNSUPPORTED_VERSION),
         ([METADATA_FEATURE, ELR_FEATURE, TRANSACTION_FEATURE], ErrorCode.NONE),
     ],
-    ids=["none", "no metadata.version", "no ELR", "ELR too old", "too new", "too old", "right"],
+    ids=["none", "no metadata.version", "no ELR", "ELR too old", "too new", "too old", "needs what is off", "right"],
 )
 def test_broker_must_support_the_finalized_feature_levels(features: list[Feature], code: ErrorCode) -> None:
     cluster = Cluster(())
     cluster.replay(activation_records(cluster.image, cluster.config))
     assert register_broker(cluster, features=features).error_code == code
     assert (1 in cluster.image.brokers) == (code is ErrorCode.NONE)
+
+
+def test_broker_that_migrates_from_zookeeper_is_rejected() -> None:
+    assert register_broker(Cluster(()), is_migrating_zk_broker=True).error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
 # Heartbeats and the fence.

@@ -150,7 +150,7 @@ def test_duplicate_resource_is_rejected(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("kind", "name", "code", "message"),
     [
-        (TOPIC_RESOURCE, "no", "UNKNOWN_TOPIC_OR_PARTITION", "The topic 'no' does not exist."),
+        (TOPIC_RESOURCE, "a b", "INVALID_TOPIC_EXCEPTION", "a b"),
         (TOPIC_RESOURCE, "", "INVALID_REQUEST", "Default topic resources are not allowed."),
         (BROKER_RESOURCE, "9", "INVALID_REQUEST", "No broker with id 9 is registered."),
         (BROKER_RESOURCE, "x", "INVALID_REQUEST", "Node id must be an integer, but it is: x"),
@@ -163,6 +163,19 @@ def test_unknown_resource_is_rejected(cluster: Cluster, kind: int, name: str, co
     found = alter(cluster, ("log.retention.ms", SET, "5"), name=name, kind=kind)
     assert found[0] == code
     assert message in (found[1] or "")
+
+
+def test_invalid_setting_is_reported_before_an_unknown_topic(cluster: Cluster) -> None:
+    assert alter(cluster, ("retention.ms", SET, "5"), name="no") == (
+        "UNKNOWN_TOPIC_OR_PARTITION",
+        "The topic 'no' does not exist.",
+    )
+    assert alter(cluster, ("retention.ms", SET, "x"), name="no")[0] == "INVALID_CONFIG"
+
+
+def test_append_to_a_number_is_reported_before_a_read_only_setting(cluster: Cluster) -> None:
+    changes = ("node.id", SET, "1"), ("num.io.threads", APPEND, "8")
+    assert alter(cluster, *changes, name="", kind=BROKER_RESOURCE)[0] == "INVALID_CONFIG"
 
 
 def test_per_broker_and_cluster_wide_settings_are_stored_separately(cluster: Cluster) -> None:

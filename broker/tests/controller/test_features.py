@@ -273,3 +273,11 @@ def test_old_metadata_version_stores_no_controllers_or_directories() -> None:
     assert (cluster.image.controllers, cluster.image.brokers[1].directories, lose_all(cluster).directories) == ({}, (), ())
     assert cluster.decide(assign_replicas, AssignReplicasToDirsRequest(broker_id=1)).error_code == ErrorCode.UNSUPPORTED_VERSION
     assert change(cluster, UP, {METADATA: 30}) is None, "voters cannot register at this level, so they are not checked"
+
+
+def test_repeated_feature_gets_a_result_each_time() -> None:
+    update = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
+    response = running(OLDER_LEVELS, OLDER_RELEASE).decide(
+        update_features, UpdateFeaturesRequest(feature_updates=[update] * 2, validate_only=True)
+    )
+    assert [result.feature for result in response.results] == ["share.version"] * 2

@@ -143,12 +143,17 @@ def test_a_second_request_replaces_the_first(second, expected):
         ([[9]], {}, "INVALID_REPLICA_ASSIGNMENT"),
         ([[4]], {"allow_replication_factor_change": False}, "INVALID_REPLICATION_FACTOR"),
         ([None], {}, "NO_REASSIGNMENT_IN_PROGRESS"),
-        ([[1], [2]], {}, "INVALID_REQUEST"),
     ],
 )
 def test_invalid_reassignment_is_rejected(targets, options, code):
     cluster = MovingCluster()
     assert (cluster.move(*targets, **options), cluster.records) == (code, [])
+
+
+def test_last_of_several_targets_for_one_partition_takes_effect():
+    cluster = MovingCluster()
+    assert (cluster.move([1, 2, 5], [1, 2, 4]), cluster.assignment) == ("NONE", ((1, 2, 4, 3), (4,), (3,)))
+    assert len(cluster.records) == 1
 
 
 @pytest.mark.parametrize("elr", [True, False])
@@ -234,7 +239,6 @@ def moves(*targets, name="t", **options):
 @pytest.mark.parametrize(
     ("asked", "code", "message"),
     [
-        (moves((0, [1]), (0, [2])), "INVALID_REQUEST", "Each partition must appear at most once."),
         (moves((0, [1]), name="u"), "UNKNOWN_TOPIC_OR_PARTITION", "Unable to find a topic named u."),
         (moves((1, [1])), "UNKNOWN_TOPIC_OR_PARTITION", "Unable to find partition t:1."),
         (

@@ -67,7 +67,7 @@ def check_name(name: str, *, for_all_brokers: bool) -> None:
 
 
 def stored_text(name: str, text: str) -> str:
-    """Return the value in the form in which it is stored. Raises ConfigError if it is invalid."""
+    """Return the text to store: as given, unless `when_negative` replaces it. Raises ConfigError if it is invalid."""
     if not is_dynamic(base_name(name)):
         return text  # Kafka does not validate the value of such a setting either.
     setting = definition(name)
@@ -76,7 +76,9 @@ def stored_text(name: str, text: str) -> str:
         raise ConfigError(f"{name}={value} is not allowed: it takes a class of Kafka's own, since no other can be loaded")
     if name == "max.connections.per.ip.overrides" and not all(re.fullmatch(r".+:\s*\d+\s*|", pair) for pair in value.split(",")):
         raise ConfigError(f"{name}={value} is not allowed: it takes a list of host:number")
-    return value.value if isinstance(value, Password) else setting.render(value)
+    if isinstance(value, Password):
+        return value.value
+    return setting.render(value) if setting.when_negative is not None and text.strip().startswith("-") else text
 
 
 def check_listeners(broker: BrokerConfig, stored: Mapping[str, str]) -> None:

@@ -1,6 +1,7 @@
 """Builds DescribeConfigs entries: each setting's value, source and synonyms, as Kafka's ``ConfigHelper`` does."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
@@ -9,7 +10,7 @@ from tinykraft.config.definitions import BY_NAME, TEST_SETTINGS, TOPIC_SETTINGS
 from tinykraft.config.dynamic import definition, is_dynamic
 from tinykraft.config.groups import GROUP_SETTINGS
 from tinykraft.config.later import LATER, THROTTLES, base_name
-from tinykraft.config.setting import Setting
+from tinykraft.config.setting import ConfigError, Setting
 
 
 class ConfigSource(IntEnum):
@@ -42,6 +43,7 @@ _KAFKA_DEFAULTS = {
     "listener.security.protocol.map": "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
     "log.dirs": None,
     "max.connections.per.ip.overrides": "",
+    "node.id": None,
 }
 
 
@@ -102,7 +104,8 @@ def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[Confi
 def cluster_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
     """Settings changed at run time for all brokers, without those in the file of a single one."""
     shown = [_broker_entry(broker, name, DynamicSettings(cluster=dynamic.cluster)) for name in sorted(dynamic.cluster)]
-    return [replace(entry, synonyms=entry.synonyms[:1]) for entry in shown]
+    # Kafka shows these values as they were given, unlike those in force.
+    return [replace(entry, value=entry.synonyms[0].value, synonyms=entry.synonyms[:1]) for entry in shown]
 
 
 def _broker_entry(broker: BrokerConfig, name: str, dynamic: DynamicSettings) -> ConfigEntry:
@@ -149,6 +152,10 @@ def _default_text(setting: Setting) -> str | None:
 def _entry(name: str, setting: Setting, default: str | None, synonyms: list[Synonym], *, read_only: bool = False) -> ConfigEntry:
     """Build an entry from the first synonym, or from `default` if there is none."""
     value, source = (synonyms[0].value, synonyms[0].source) if synonyms else (default, ConfigSource.DEFAULT)
+    is_as_given = source in (ConfigSource.DYNAMIC_BROKER, ConfigSource.DYNAMIC_DEFAULT_BROKER)
+    if value is not None and is_as_given and base_name(name) == name:  # Kafka does not parse the settings of one listener.
+        with suppress(ConfigError):  # An invalid value is shown as it is stored.
+            value = setting.render(setting.parse(setting.normalized(value)))
     sensitive = setting.type in ("password", "unknown")
     if sensitive:
         value, synonyms = None, [replace(synonym, value=None) for synonym in synonyms]

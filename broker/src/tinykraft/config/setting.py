@@ -4,8 +4,8 @@ Values are parsed as by Kafka's ``ConfigDef.parseType``. Files and stored metada
 such as 86_400_000, and pass through `Setting.normalized` first.
 """
 
+import math
 import re
-import sys
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -19,10 +19,11 @@ _BITS = {"short": 15, "int": 31, "long": 63}  # Bits without the sign.
 _TRIMMED = "".join(map(chr, range(0x21)))  # What Java's `String.trim` removes.
 _SPACES = " \t\n\v\f\r"  # What Java's regular expressions take for white space.
 _WHOLE = re.compile(r"[+-]?(?:(?![^\0-\uffff])\d)+")  # `Long.parseLong` takes the digits of every script that fit into 16 bits.
-# The finite numbers of `Double.parseDouble`.
+# The numbers of `Double.parseDouble`.
 _DOUBLE = re.compile(
     r"(?:(?P<decimal>[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)"
-    r"|(?P<hex>[+-]?0x(?:[\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)p[+-]?\d+))[fd]?",
+    r"|(?P<hex>[+-]?0x(?:[\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)p[+-]?\d+))[fd]?"
+    r"|(?P<word>[+-]?(?-i:NaN|Infinity))",
     re.ASCII | re.IGNORECASE,
 )
 
@@ -154,9 +155,11 @@ class Setting:
     def _fraction(self, text: str) -> float:
         value = -1.0  # Fails the range check below.
         if match := _DOUBLE.fullmatch(text):
-            with suppress(OverflowError):
-                value = float(match["decimal"]) if match["decimal"] else float.fromhex(match["hex"])
-        if not 0 <= value <= (self.high or sys.float_info.max):
+            try:
+                value = float.fromhex(match["hex"]) if match["hex"] else float(match["decimal"] or match["word"])
+            except OverflowError:
+                value = -math.inf if text.startswith("-") else math.inf
+        if value < 0 or value > (self.high or math.inf):  # NaN passes, as in Kafka.
             raise self._refusal(text, f"a number from 0 to {self.high}" if self.high else "a number of 0 or more")
         return value
 
@@ -167,6 +170,8 @@ class Setting:
         """The value in the format of a properties file; a password is hidden."""
         if isinstance(value, bool):
             return str(value).lower()
+        if isinstance(value, float) and not math.isfinite(value):
+            return "NaN" if math.isnan(value) else "Infinity"
         if isinstance(value, float):
             # Java writes an exponent from ten million on, with as few digits as identify the number.
             forms = (f"{value:.{digits}E}" for digits in range(1, 17))

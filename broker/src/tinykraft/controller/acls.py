@@ -1,5 +1,6 @@
 """Handles CreateAcls and DeleteAcls on the controller, as Kafka's ``AclControlManager`` and ``AclApis`` do."""
 
+from collections.abc import Iterable
 from uuid import UUID
 
 from tinykraft_wire.protocol.acls import Acl, AclFilter, PatternType, problem
@@ -27,7 +28,7 @@ def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[
         return Result(refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
     known = set(context.image.acls.values())
     results, records = [], list[Record]()
-    for acl in map(_acl_of, request.creations):
+    for acl in map(acl_of, request.creations):
         wrong = problem(acl)  # Why the ACL is invalid, or None.
         results.append(AclCreationResult(error_code=ErrorCode.INVALID_REQUEST if wrong else ErrorCode.NONE, error_message=wrong))
         if not wrong and acl not in known:
@@ -39,7 +40,15 @@ def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[
     return Result(CreateAclsResponse(results=results), records)
 
 
-def _acl_of(creation: AclCreation) -> Acl:
+def unknown_element(rules: Iterable[Acl | AclFilter]) -> KafkaError | None:
+    """Return the error for a request in which any rule has the code UNKNOWN (0). Kafka carries out no part of such a request."""
+    for rule in rules:
+        if 0 in (rule.resource_type, rule.pattern_type, rule.operation, rule.permission_type):
+            return KafkaError(ErrorCode.INVALID_REQUEST, problem(rule))
+    return None
+
+
+def acl_of(creation: AclCreation) -> Acl:
     return Acl(
         creation.resource_type,
         creation.resource_name,

@@ -86,15 +86,15 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     """
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
-    lowered = room_for_older_voter(request, context)  # Features to turn off because this voter's release lacks them.
-    refusal = _refusal_to_register(request, {**finalized_levels(context), **lowered}, context)
-    if refusal is not ErrorCode.NONE:
-        return Result(BrokerRegistrationResponse(error_code=refusal))
     known = context.image.brokers.get(request.broker_id)
     same_incarnation = known is not None and known.incarnation_id == request.incarnation_id
     if known is not None and not same_incarnation and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
         # Either the old incarnation has just died, or two brokers share an id. Its session expires only in the first case.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
+    lowered = room_for_older_voter(request, context)  # Features to turn off because this voter's release lacks them.
+    refusal = _refusal_to_register(request, {**finalized_levels(context), **lowered}, context)
+    if refusal is not ErrorCode.NONE:
+        return Result(BrokerRegistrationResponse(error_code=refusal))
     has_moved = known is not None and not same_incarnation and _has_moved(known, request)
     if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
         # The broker at the old address may be alive and not heard from yet, unless it is this controller's own node.
@@ -146,6 +146,8 @@ def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[
 
 def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str, int], context: DecisionContext) -> ErrorCode:
     """Return why a broker may not register, or NONE. It needs unique directory ids and support for all feature `levels`."""
+    if request.is_migrating_zk_broker:  # Migration from ZooKeeper ended with Kafka 3.9.
+        return ErrorCode.BROKER_ID_NOT_REGISTERED
     directories = request.log_dirs
     others = [known for known in context.image.brokers.values() if known.broker_id != request.broker_id]
     taken = {directory for known in others for directory in known.directories}
@@ -157,12 +159,13 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
             directories,
         )
         return ErrorCode.INVALID_REGISTRATION
-    supported = {feature.name: (feature.min_supported_version, feature.max_supported_version) for feature in request.features}
-    if METADATA_VERSION_FEATURE not in supported:
-        return ErrorCode.INVALID_REGISTRATION
-    for name, level in sorted(levels.items()):
-        lowest, highest = supported.get(name, (0, 0))
-        if level and not lowest <= level <= highest:
+    supported = [(feature.name, feature.min_supported_version, feature.max_supported_version) for feature in request.features]
+    named = {feature.name for feature in request.features}
+    if METADATA_VERSION_FEATURE in named:
+        supported += [(name, 0, 0) for name in sorted(levels.keys() - named)]
+    for name, lowest, highest in supported:
+        level = levels.get(name, metadata_version(context.image) if name == METADATA_VERSION_FEATURE else 0)
+        if not lowest <= level <= highest:
             log.warning(
                 "rejected the registration of broker %d: it supports %s %d to %d, not %d",
                 request.broker_id,
@@ -172,7 +175,7 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
                 level,
             )
             return ErrorCode.UNSUPPORTED_VERSION
-    return ErrorCode.NONE
+    return ErrorCode.NONE if METADATA_VERSION_FEATURE in named else ErrorCode.INVALID_REGISTRATION
 
 
 def _registration(

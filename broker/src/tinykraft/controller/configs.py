@@ -5,8 +5,9 @@ resource without a name means all brokers. The ELR (KIP-966) holds the replicas 
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
+from functools import partial
 
 from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -28,6 +29,7 @@ from tinykraft.config.groups import check_group, find_group, parse_group
 from tinykraft.config.setting import Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
+from tinykraft.metadata import topic_names
 from tinykraft.metadata.features import has_elr, metadata_version
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft.metadata.records import CORDON_RECORDS_SINCE, ELR_RECORDS_SINCE
@@ -132,9 +134,11 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     if context.caller is not None:
         context.authorizer.check_configs(context.caller, AclOperation.ALTER_CONFIGS, kind, name)
     _check_names(resource.configs)
+    if kind in PARSERS:
+        _check_operations(resource.configs, partial(_setting, kind))
     _check_resource(kind, name, context)
     if kind == BROKER_RESOURCE:
-        _check_broker_names(name, [item.name for item in resource.configs if item.config_operation != Operation.DELETE])
+        _check_broker_changes(name, [item for item in resource.configs if item.config_operation != Operation.DELETE])
     current = dict(context.image.config(kind, name))
     after: dict[str, str | None] = {**current}
     changed: list[Record] = []
@@ -147,6 +151,8 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     settings = {key: value for key, value in after.items() if value is not None}
     if kind == TOPIC_RESOURCE:
         check_together(settings, context)
+        if name not in context.image.topics:  # As in Kafka, invalid settings are reported first.
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist.")
     elif kind == GROUP_RESOURCE:
         try:
             check_group(context.config.changed_by(context.dynamic), settings)
@@ -205,11 +211,12 @@ def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> No
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Cluster-level {name} cannot be removed while ELR is enabled.")
 
 
-def _check_broker_names(broker: str, names: Sequence[str]) -> None:
+def _check_broker_changes(broker: str, items: Sequence[AlterableConfig]) -> None:
     # This comes first because checking each name of a huge request would stall the event loop.
-    if len(names) > BROKER_SETTINGS_MAX:
+    if len(items) > BROKER_SETTINGS_MAX:
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"One request sets at most {BROKER_SETTINGS_MAX} broker settings.")
-    for name in names:
+    _check_operations(items, definition)
+    for name in (item.name for item in items):
         if not 0 < len(name) <= NAME_LENGTH_MAX or not name.isprintable():
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"The name of a setting has 1 to {NAME_LENGTH_MAX} printable characters.")
         try:
@@ -228,12 +235,12 @@ def _check_names(items: Sequence[AlterableConfig]) -> None:
 
 
 def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
-    """Raise KafkaError unless the resource is an existing topic, a group, a registered broker, or all brokers (no name)."""
+    """Raise KafkaError unless the resource is a topic, a group, a registered broker, or all brokers (no name)."""
     if kind == TOPIC_RESOURCE:
         if not name:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
-        if name not in context.image.topics:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist.")
+        if wrong := topic_names.problem(name):
+            raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, wrong)
         return
     if kind == GROUP_RESOURCE:
         if not name:
@@ -279,11 +286,16 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
         raise KafkaError(code, str(error)) from error
 
 
+def _check_operations(items: Sequence[AlterableConfig], find: Callable[[str], Setting]) -> None:
+    """Refuse APPEND and SUBTRACT for a setting that is not a list. Kafka does this before it validates any name or value."""
+    for item in items:
+        if item.config_operation in (Operation.APPEND, Operation.SUBTRACT) and find(item.name).type != "list":
+            what = Operation(item.config_operation).name
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {item.name} because its type is not LIST.")
+
+
 def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], context: DecisionContext, *, append: bool) -> str:
     """Apply APPEND or SUBTRACT to a comma-separated list. If the resource has none, start from this node's static value."""
-    if setting.type != "list":
-        what = "APPEND" if append else "SUBTRACT"
-        raise KafkaError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {item.name} because its type is not LIST.")
     before = current.get(item.name)
     if before is None:
         before = setting.render(context.config.value(setting.name) if setting.name in BY_NAME else setting.default or ())

@@ -98,7 +98,7 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
             reason = reason[:REASON_LENGTH_MAX]
             log.warning("rejected a change of feature levels: %s", reason)
             return Result(UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message=ALL_FAILED + reason))
-    results = [UpdatableFeatureResult(feature=name, error_message=None) for name in updates]
+    results = [UpdatableFeatureResult(feature=update.feature, error_message=None) for update in request.feature_updates]
     response = UpdateFeaturesResponse(error_message=None, results=results)
     if request.validate_only:
         return Result(response)

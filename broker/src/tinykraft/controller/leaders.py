@@ -7,7 +7,7 @@ the replicas to report where their logs end (`recovery`).
 """
 
 from collections.abc import Iterable, Iterator
-from functools import partial
+from functools import cache, partial
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record
@@ -43,26 +43,31 @@ NAMED_MAX = 10  # How many partitions one log line names.
 def elect_leaders(request: ElectLeadersRequest, context: DecisionContext) -> Result[Record, ElectLeadersResponse]:
     """Decide ElectLeaders for the named partitions or, if the request names none, for all that need an election."""
     if request.election_type not in (PREFERRED, UNCLEAN):
-        return Result(ElectLeadersResponse(error_code=ErrorCode.INVALID_REQUEST))
+        problem = f"The election type is {PREFERRED} (preferred) or {UNCLEAN} (unclean), not {request.election_type}."
+        return Result(refuse_elections(request, KafkaError(ErrorCode.INVALID_REQUEST, problem)))
     records: list[Record] = []
-    results: dict[str, ReplicaElectionResult] = {}
-    for name, index in _wanted(request, context):
-        result = PartitionResult(partition_id=index, error_message=None)
+
+    @cache  # A partition that is named twice gets two answers, but only one election.
+    def decide(name: str, index: int) -> PartitionResult:
         try:
             records.append(_elect(name, index, request.election_type, context))
         except KafkaError as error:
-            if error.code is ErrorCode.ELECTION_NOT_NEEDED and request.topic_partitions is None:
-                continue
-            result.error_code, result.error_message = error.code, error.message
-        results.setdefault(name, ReplicaElectionResult(topic=name)).partition_result.append(result)
-    return Result(ElectLeadersResponse(replica_election_results=list(results.values())), records)
+            return PartitionResult(partition_id=index, error_code=error.code, error_message=error.message)
+        return PartitionResult(partition_id=index, error_message=None)
+
+    topics = []
+    for name, indexes in _wanted(request, context):
+        results = [decide(name, index) for index in indexes]
+        if request.topic_partitions is None:
+            results = [result for result in results if result.error_code != ErrorCode.ELECTION_NOT_NEEDED]
+        topics.append(ReplicaElectionResult(topic=name, partition_result=results))
+    return Result(ElectLeadersResponse(replica_election_results=topics), records)
 
 
-def _wanted(request: ElectLeadersRequest, context: DecisionContext) -> list[tuple[str, int]]:
+def _wanted(request: ElectLeadersRequest, context: DecisionContext) -> list[tuple[str, list[int]]]:
     if request.topic_partitions is None:
-        return [(topic.name, index) for topic, index, _ in partitions(context)]
-    named = [(topic.topic, index) for topic in request.topic_partitions for index in topic.partitions]
-    return list(dict.fromkeys(named))
+        return [(name, sorted(topic.partitions)) for name, topic in sorted(context.image.topics.items())]
+    return [(topic.topic, topic.partitions) for topic in request.topic_partitions]
 
 
 def refuse_elections(request: ElectLeadersRequest, error: KafkaError) -> ElectLeadersResponse:

@@ -115,12 +115,14 @@ WITH_DEADLINE: dict[int, str] = {
 }
 
 
-def _is_expired(request: Any) -> bool:
+def _is_expired(request: Any, context: DecisionContext) -> bool:
     """Whether the request has work to do and a timeout of 0 or less, so that its deadline has passed when it arrives."""
     field = WITH_DEADLINE.get(request.API_KEY)
     if field is None or request.timeout_ms > 0:
         return False
-    return getattr(request, field) != [] or (isinstance(request, DeleteTopicsRequest) and bool(request.topic_names))
+    if isinstance(request, CreateTopicsRequest | CreatePartitionsRequest | DeleteTopicsRequest):
+        return topics.has_work(request, context)
+    return bool(getattr(request, field) != [])
 
 
 def _decision(request: Request) -> tuple[Decide, Refuse]:
@@ -243,10 +245,11 @@ class ControllerManager:
         if isinstance(request, VoterRequest):
             self._change_voters(request, on_done)
             return
-        if _is_expired(request):
+        context = self._context(caller)
+        if _is_expired(request, context):
             on_done(refuse(request, ErrorCode.REQUEST_TIMED_OUT, "Nothing was changed: the request needs a timeout above 0."))
             return
-        result = _decision(request)[0](request, self._context(caller))
+        result = _decision(request)[0](request, context)
         held: BrokerSession | None = None
 
         def committed(code: ErrorCode) -> None:

@@ -4,7 +4,6 @@ No request completes a reassignment. `elections.PartitionChange` does that in th
 rules in `assignment` allow it, usually when the leader adds the last new replica to the ISR.
 """
 
-from collections import Counter
 from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -34,28 +33,25 @@ from tinykraft.metadata.image import MetadataImage, TopicImage
 def alter_reassignments(
     request: AlterPartitionReassignmentsRequest, context: DecisionContext
 ) -> Result[Record, AlterPartitionReassignmentsResponse]:
-    """Start or cancel each partition's reassignment. A partition named twice is refused, as the changes would conflict."""
-    times = Counter((topic.name, requested.partition_index) for topic in request.topics for requested in topic.partitions)
+    """Start or cancel each partition's reassignment. Of several changes to one partition, the last takes effect."""
     may_resize = request.allow_replication_factor_change
     response = AlterPartitionReassignmentsResponse(allow_replication_factor_change=may_resize, error_message=None)
-    records: list[Record] = []
+    records: dict[tuple[str, int], Record] = {}
     for topic in request.topics:
         results = []
         for requested in topic.partitions:
             result = ReassignablePartitionResponse(partition_index=requested.partition_index, error_message=None)
             try:
-                if times[topic.name, requested.partition_index] > 1:
-                    raise KafkaError(ErrorCode.INVALID_REQUEST, "Each partition must appear at most once.")
                 if len(records) >= RECORDS_PER_REQUEST_MAX:
                     problem = f"One request changes at most {RECORDS_PER_REQUEST_MAX} partitions; send this one again."
                     raise KafkaError(ErrorCode.POLICY_VIOLATION, problem)
                 if (record := _alter(topic.name, requested, context, may_resize=may_resize)) is not None:
-                    records.append(record)
+                    records[topic.name, requested.partition_index] = record
             except KafkaError as error:
                 result.error_code, result.error_message = error.code, error.message
             results.append(result)
         response.responses.append(ReassignableTopicResponse(name=topic.name, partitions=results))
-    return Result(response, records)
+    return Result(response, list(records.values()))
 
 
 def _alter(name: str, requested: ReassignablePartition, context: DecisionContext, *, may_resize: bool) -> Record | None:

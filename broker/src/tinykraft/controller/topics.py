@@ -52,9 +52,30 @@ PARTITIONS_PER_REQUEST_MAX = RECORDS_PER_REQUEST_MAX
 TOO_MANY_PARTITIONS = KafkaError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
 
 
+def has_work(request: CreateTopicsRequest | CreatePartitionsRequest | DeleteTopicsRequest, context: DecisionContext) -> bool:
+    """Whether any topic's answer depends on the metadata. Kafka refuses the others before it looks at the request's deadline."""
+    if isinstance(request, DeleteTopicsRequest):
+        single = [state for state, times in Counter(_wanted(request)).items() if times == 1]
+        is_valid = any((state.name is None) != (state.topic_id == ZERO_UUID) for state in single)
+        return is_valid and bool(context.config.value("delete.topic.enable"))
+    if isinstance(request, CreateTopicsRequest):
+        return bool(_admitted(request, context))
+    times = Counter(topic.name for topic in request.topics)
+    return any(count == 1 and context.allows(ALTER_TOPIC, name, quiet=True) for name, count in times.items())
+
+
+def _admitted(request: CreateTopicsRequest, context: DecisionContext) -> list[CreatableTopic]:
+    """Return the topics that are named once, and that the caller may create."""
+    times = Counter(topic.name for topic in request.topics)
+    single = [topic for topic in request.topics if times[topic.name] == 1 and topic.name != topic_names.CLUSTER_METADATA]
+    if context.allows(CREATE_IN_CLUSTER, quiet=True):
+        return single
+    return [topic for topic in single if context.allows(CREATE_TOPIC, topic.name, quiet=True)]
+
+
 def create_topics(request: CreateTopicsRequest, context: DecisionContext) -> Result[Record, CreateTopicsResponse]:
     """Create topics with their partitions and settings. A topic that the request names twice is refused."""
-    if sum(_wanted_partitions(topic, context) for topic in request.topics) > PARTITIONS_PER_REQUEST_MAX:
+    if sum(_wanted_partitions(topic, context) for topic in _admitted(request, context)) > PARTITIONS_PER_REQUEST_MAX:
         return Result(refuse_create(request, TOO_MANY_PARTITIONS))
     times = Counter(topic.name for topic in request.topics)
     flat = {_flat(name): name for name in context.image.topics}
@@ -107,7 +128,9 @@ def _create(
     if not context.allows(DESCRIBE_TOPIC_CONFIGS, topic.name, quiet=True):
         code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         return CreatableTopicResult(name=topic.name, topic_id=topic_id, error_message=None, topic_config_error_code=code), records
-    shown = topic_entries(context.config, overrides, DynamicSettings(cluster=context.dynamic))
+    # Unlike DescribeConfigs, Kafka's response has the values as they were given.
+    given = {item.name: item.value or "" for item in topic.configs}
+    shown = topic_entries(context.config, given, DynamicSettings(cluster=context.dynamic))
     result = CreatableTopicResult(
         name=topic.name,
         topic_id=topic_id,

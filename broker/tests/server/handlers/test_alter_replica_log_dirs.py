@@ -21,3 +21,10 @@ def test_only_the_current_directory_of_an_existing_partition_is_accepted(node, p
     node.topic("t")
     directory = AlterReplicaLogDir(path=path, topics=[AlterReplicaLogDirTopic(name="t", partitions=[index])])
     assert node.ask(AlterReplicaLogDirsRequest(dirs=[directory])).results[0].partitions[0].error_code == ErrorCode[code]
+
+
+@pytest.mark.parametrize(("length", "code"), [(213, "NONE"), (214, "INVALID_TOPIC_EXCEPTION")])
+def test_name_must_leave_room_for_the_suffix_of_a_moving_replica(node, length, code):
+    node.topic("t" * length)
+    directory = AlterReplicaLogDir(path="/data", topics=[AlterReplicaLogDirTopic(name="t" * length, partitions=[0])])
+    assert node.ask(AlterReplicaLogDirsRequest(dirs=[directory])).results[0].partitions[0].error_code == ErrorCode[code]

@@ -81,3 +81,7 @@ def test_broker_setting_limits_the_page_size() -> None:
     with running(max_request_partition_size_limit="2") as node:
         node.topic("t", 3)
         assert pages(node, limit=2000) == [[("t", [0, 1])], [("t", [2])]]
+
+
+def test_unknown_topic_after_a_full_page_is_left_for_the_next_one(topics: Node) -> None:
+    assert pages(topics, "c", "none", limit=1) == [[("c", [0])], [("none", [])]]

@@ -47,12 +47,19 @@ def test_null_partitions_omit_those_that_need_no_election(node: Node, version: i
     node.topic("t", 3)
     response = node.ask(ElectLeadersRequest(topic_partitions=None, timeout_ms=1000), version)
     assert (response.error_code, results(response)) == (ErrorCode.NONE, [])
+    assert [topic.topic for topic in response.replica_election_results] == ["t"]
+
+
+def test_repeated_partition_gets_a_result_each_time(node: Node) -> None:
+    node.topic("t")
+    assert results(node.ask(request(("t", 0), ("t", 0)))) == [("t", 0, "ELECTION_NOT_NEEDED")] * 2
 
 
 @pytest.mark.parametrize("version", [1, 2])
 def test_unknown_election_type_is_rejected(node: Node, version: int) -> None:
     node.topic("t")
-    assert codes([node.ask(request(("t", 0), election_type=2), version)]) == ["INVALID_REQUEST"]
+    response = node.ask(request(("t", 0), election_type=2), version)
+    assert (codes([response]), results(response)) == (["INVALID_REQUEST"], [("t", 0, "INVALID_REQUEST")])
     assert results(node.ask(request(("t", 0), election_type=UNCLEAN), version)) == [("t", 0, "ELECTION_NOT_NEEDED")]
 
 

@@ -120,5 +120,5 @@ def test_truncated_inner_request_is_rejected(node: Node, length: int) -> None:
     topic = CreatableTopic(name="t", num_partitions=2, replication_factor=1)
     envelope = enveloped(CreateTopicsRequest(topics=[topic]), 7)
     envelope.request_data = envelope.request_data[:length]
-    assert ask(node, envelope).error_code == ErrorCode.INVALID_REQUEST
+    assert ask(node, envelope).error_code == ErrorCode.UNSUPPORTED_VERSION
     assert node.services.metadata.image.topics == {}

@@ -208,3 +208,10 @@ def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() ->
         assert listed(asked("t")) == listed(everything(allow_auto_topic_creation=True)) == [1]
         node.pass_time(node.services.config.broker_session_timeout_ms)
         assert listed(of_a_producer) == [1]
+
+
+def test_names_are_ignored_beside_an_id_and_a_topic_needs_one_of_them(node: Node) -> None:
+    node.topic("t")
+    node.topic("u")
+    assert [topic.name for topic in node.ask(asked("u", ids=[node.topic_id("t")])).topics] == ["t"]
+    assert [topic.error_code for topic in node.ask(asked("u", None)).topics] == [ErrorCode.INVALID_REQUEST] * 2

@@ -176,6 +176,23 @@ def test_split_request_is_authorized_in_every_part(node: Node) -> None:
     assert codes(User(node).ask(CreateTopicsRequest(topics=topics, timeout_ms=1000), 7).topics) == [DENIED] * 249 + ["NONE"]
 
 
+def test_acl_with_an_unknown_element_fails_its_whole_request(node: Node) -> None:
+    valid, unknown = acl("READ", "TOPIC", "t"), acl("READ", "TOPIC", "u")
+    unknown.operation = 0
+    assert codes(node.ask(CreateAclsRequest(creations=[valid, unknown])).results) == ["INVALID_REQUEST"] * 2
+    assert not node.services.metadata.image.acls
+    grant(node, valid)
+    anything = {"resource_name_filter": None, "principal_filter": None, "host_filter": None}
+    filters = [DeleteAclsFilter(resource_type_filter=1, operation=code, permission_type=1, **anything) for code in (1, 0)]
+    assert codes(node.ask(DeleteAclsRequest(filters=filters)).filter_results) == ["INVALID_REQUEST"] * 2
+    assert len(node.services.metadata.image.acls) == 1
+
+
+def test_unauthorized_topic_is_refused_as_such_whatever_its_size_and_timeout(node: Node) -> None:
+    topics = [CreatableTopic(name="t", num_partitions=2**30, replication_factor=1)]
+    assert codes(User(node).ask(CreateTopicsRequest(topics=topics, timeout_ms=0), 7).topics) == [DENIED]
+
+
 def test_many_acls_are_created_denials_first_and_answered_in_their_order(node: Node) -> None:
     acls = [acl("READ", "TOPIC", f"n{number}") for number in range(250)]
     acls += [acl("READ", "CLUSTER", "other"), acl("ANY", "TOPIC", "t"), acls[0], acl("ALL", "TOPIC", "last", "DENY")]

@@ -15,9 +15,14 @@ from tinykraft_wire.protocol.messages.alter_replica_log_dirs import (
 
 from tinykraft.server.services import BrokerServices, RequestContext
 
+# Kafka moves a replica through a directory whose name ends in a period, 32 hexadecimal digits and "-future".
+FUTURE_SUFFIX_LENGTH, FILE_NAME_MAX = 40, 255
+
 
 def handle(request: AlterReplicaLogDirsRequest, context: RequestContext, broker: BrokerServices) -> AlterReplicaLogDirsResponse:
     def code(path: str, name: str, index: int) -> ErrorCode:
+        if len(f"{name}-{index}") + FUTURE_SUFFIX_LENGTH > FILE_NAME_MAX:
+            return ErrorCode.INVALID_TOPIC_EXCEPTION
         if path != broker.logs.directory:
             return ErrorCode.LOG_DIR_NOT_FOUND
         registration = broker.metadata.image.brokers.get(broker.node_id)

@@ -7,7 +7,7 @@ from tinykraft_wire.protocol.acls import AclPermissionType
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
 
-from tinykraft.controller.acls import exact_name, filter_of, refuse_delete
+from tinykraft.controller.acls import exact_name, filter_of, refuse_delete, unknown_element
 from tinykraft.server.handler_support.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
 from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestContext
@@ -20,6 +20,8 @@ def handle(request: DeleteAclsRequest, context: RequestContext, broker: NodeServ
     if not broker.authorizer.is_enabled:
         broker.missing.note(context, ACLS)  # Logs the message `ACLS` (no authorizer is configured) once for each client.
         return refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))
+    if error := unknown_element(map(filter_of, request.filters)):
+        return refuse_delete(request, error)
 
     def is_late(acl_filter: DeleteAclsFilter) -> bool:  # Whether it may remove DENY rules, and so is sent last.
         return acl_filter.permission_type != AclPermissionType.ALLOW

@@ -1,6 +1,5 @@
 """DescribeAcls (API key 29), versions 1-3: the ACLs that match a filter, by resource."""
 
-from tinykraft_wire.protocol.acls import problem
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_acls import (
     AclDescription,
@@ -10,7 +9,7 @@ from tinykraft_wire.protocol.messages.describe_acls import (
 )
 
 from tinykraft.clock.slices import Steps
-from tinykraft.controller.acls import filter_of
+from tinykraft.controller.acls import filter_of, unknown_element
 from tinykraft.server.missing import ACLS
 from tinykraft.server.services import NodeServices, Reply, RequestContext
 
@@ -26,8 +25,8 @@ def handle(request: DescribeAclsRequest, context: RequestContext, broker: NodeSe
 
 def _describe(request: DescribeAclsRequest, broker: NodeServices) -> Steps[Reply]:
     wanted = filter_of(request)
-    if wrong := problem(wanted):  # Why the filter is invalid, if it is.
-        return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wrong)
+    if error := unknown_element([wanted]):  # Any other code that does not exist matches nothing.
+        return DescribeAclsResponse(error_code=error.code, error_message=error.message)
     resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
     for number, acl in enumerate(broker.metadata.image.acls.values(), 1):
         if number % ACLS_PER_STEP == 0:

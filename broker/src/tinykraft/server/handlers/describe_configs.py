@@ -14,6 +14,7 @@ from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsSynonym,
 )
 
+from tinykraft.authorizer.port import CONFIG_OWNERS
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.config.entries import ConfigEntry, DynamicSettings, broker_entries, cluster_entries, group_entries, topic_entries
 from tinykraft.metadata import topic_names
@@ -31,18 +32,25 @@ def handle(request: DescribeConfigsRequest, context: RequestContext, broker: Nod
 
 def _describe_all(request: DescribeConfigsRequest, context: RequestContext, broker: NodeServices) -> Steps[Reply]:
     response = DescribeConfigsResponse()
+    unknown = min({resource.resource_type for resource in request.resources} - CONFIG_OWNERS.keys(), default=None)
     for number, resource in enumerate(request.resources, 1):
-        response.results.append(_describe(resource, request, context, broker))
+        response.results.append(_describe(resource, request, context, broker, unknown))
         if number % RESOURCES_PER_STEP == 0:
             yield
     return response
 
 
 def _describe(
-    resource: DescribeConfigsResource, request: DescribeConfigsRequest, context: RequestContext, broker: NodeServices
+    resource: DescribeConfigsResource,
+    request: DescribeConfigsRequest,
+    context: RequestContext,
+    broker: NodeServices,
+    unknown: int | None,
 ) -> DescribeConfigsResult:
     result = DescribeConfigsResult(resource_type=resource.resource_type, resource_name=resource.resource_name, error_message=None)
     try:
+        if unknown is not None:  # As in Kafka, this fails every resource of the request.
+            raise _unsupported(unknown)
         broker.authorizer.check_configs(context, AclOperation.DESCRIBE_CONFIGS, resource.resource_type, resource.resource_name)
         entries = _entries(resource.resource_type, resource.resource_name, broker)
     except KafkaError as error:
@@ -67,8 +75,7 @@ def _entries(kind: int, name: str, broker: NodeServices) -> list[ConfigEntry]:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
         return group_entries(broker.config, image.config(GROUP_RESOURCE, name), dynamic)
     if kind != BROKER_RESOURCE:
-        problem = f"Unsupported resource type: {kind}; topics (2), brokers (4) and groups (32) can be described."
-        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
+        raise _unsupported(kind)
     if name == "":  # The empty name stands for the defaults of all brokers.
         return cluster_entries(broker.config, dynamic)
     if name != str(broker.node_id):
@@ -76,6 +83,11 @@ def _entries(kind: int, name: str, broker: NodeServices) -> list[ConfigEntry]:
             ErrorCode.INVALID_REQUEST, f"Unexpected broker id, expected {broker.node_id} or empty string, but received {name}"
         )
     return broker_entries(broker.config, dynamic)
+
+
+def _unsupported(kind: int) -> KafkaError:
+    problem = f"Unsupported resource type: {kind}; topics (2), brokers (4) and groups (32) can be described."
+    return KafkaError(ErrorCode.INVALID_REQUEST, problem)
 
 
 def _shown(entry: ConfigEntry, request: DescribeConfigsRequest) -> DescribeConfigsResourceResult:

@@ -49,13 +49,13 @@ def _page(
     left = max(min(broker.config.max_request_partition_size_limit, request.response_partition_limit), 1)
     found: list[DescribeTopicPartitionsResponseTopic] = []
     for name in names:
+        if left <= 0:
+            return DescribeTopicPartitionsResponse(topics=found, next_cursor=Cursor(topic_name=name, partition_index=0))
         topic = broker.metadata.image.topics.get(name)
         if topic is None:
             found.append(_missing(name))
             continue
         first = cursor.partition_index if cursor is not None and cursor.topic_name == name else 0
-        if left <= 0:
-            return DescribeTopicPartitionsResponse(topics=found, next_cursor=Cursor(topic_name=name, partition_index=first))
         page = [index for index in sorted(topic.partitions) if index >= first]
         found.append(_topic(topic, page[:left], context, broker))
         if len(page) > left:

@@ -41,7 +41,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
     except KafkaError as error:
         return EnvelopeResponse(error_code=error.code)
     except MalformedMessage:
-        return EnvelopeResponse(error_code=ErrorCode.INVALID_REQUEST)
+        return EnvelopeResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)  # It may be in a format of a later release.
     flexible = api.flexible_from is not None and version >= api.flexible_from
 
     def respond(response: Response) -> None:
@@ -67,7 +67,9 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
 def _forwarded(key: int, version: int, broker: BrokerServices) -> Api:
     """Return the API of the inner request. Raises KafkaError if such a request may not be forwarded."""
     api = BY_KEY.get(key)
-    if api is None or CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
+    if api is None:
+        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
+    if CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if not api.first <= version <= api.last:
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)

@@ -43,6 +43,10 @@ DESCRIBED_PER_STEP = 500
 def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponse | Deferred:
     if context.api_version < IDS_SINCE and any(item.name is None or item.topic_id != ZERO_UUID for item in request.topics or []):
         return _refusal(request)
+    if by_id := [item for item in request.topics or [] if item.topic_id != ZERO_UUID]:
+        request.topics = by_id  # As in Kafka, names are ignored in a request that has an id.
+    elif any(item.name is None for item in request.topics or []):
+        return _refusal(request)
 
     def respond() -> None:
         # Run the generator's first step now, which completes most responses. If it yields, `slices` runs the rest later.
@@ -103,12 +107,12 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
 
 
 def _refusal(request: MetadataRequest) -> MetadataResponse:
-    """Versions 10 and 11 have topic ids, but no way to report an unknown one (KAFKA-12701): refuse the whole request."""
+    """Refuse a request for a topic without name or id, or by id in versions 10 and 11, which cannot report an unknown one."""
     topics = [
         MetadataResponseTopic(error_code=ErrorCode.INVALID_REQUEST, name=item.name or "", topic_id=item.topic_id)
         for item in request.topics or []
     ]
-    return MetadataResponse(topics=topics)
+    return MetadataResponse(topics=topics, error_code=ErrorCode.INVALID_REQUEST)
 
 
 def _requested_topic(
