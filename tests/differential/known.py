@@ -10,11 +10,16 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from differential.comparison import Difference
-from differential.messages import Values, find
+from differential.messages import Values, errors, find
+from differential.target import BROKER_CONFIG
 
 MANUAL = Path(__file__).parents[2] / "docs" / "testing.md"
 TABLE_HEADER = "| here | Apache Kafka | what to do |\n|---|---|---|\n"
 UNMENDED = Path(__file__).with_name("unmended")
+ACL_CODES = (
+    *("resource_type", "resource_type_filter", "resource_pattern_type", "pattern_type_filter"),
+    *("operation", "permission_type"),
+)
 
 
 @dataclass(frozen=True)
@@ -199,8 +204,11 @@ KNOWN = (
     Known(
         "The feature `streams.version` is not supported.",
         "It is.",
-        kinds=("ApiVersions supported_features: fewer here",),
-        when=lambda difference: difference.kafka[0]["name"] == "streams.version",
+        kinds=(
+            "ApiVersions supported_features: fewer here",
+            "UpdateFeatures error_code: NONE on Kafka, INVALID_UPDATE_VERSION here",
+        ),
+        when=lambda difference: "streams.version" in find(difference.step.values, "feature") + find(difference.kafka, "name"),
         reason="Streams groups are not served, and feature levels name only what is built (ADR 0009).",
     ),
     Known(
@@ -209,6 +217,90 @@ KNOWN = (
         kinds=("*error_code: UNKNOWN_SERVER_ERROR on Kafka, *",),
         when=lambda difference: not difference.kind.endswith(" NONE here"),
         reason="Both refuse the request, and bad input gets a clear error here.",
+    ),
+    Known(
+        "FetchSnapshot gets an error for its partition.",
+        "The whole request fails with `UNKNOWN_SERVER_ERROR`.",
+        kinds=("FetchSnapshot error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
+        when=lambda difference: bool(errors(difference.ours)),
+        reason="Both refuse the request, and Kafka does it by an exception.",
+    ),
+    Known(
+        "An ACL or a filter with the code UNKNOWN fails the whole request with `INVALID_REQUEST`.",
+        "The connection is closed.",
+        kinds=("*Acls: closes on Kafka, INVALID_REQUEST here", "*Acls: closes on Kafka, CLUSTER_AUTHORIZATION_FAILED here"),
+        when=lambda difference: 0 not in find(difference.ours, "error_code") and 0 in find(difference.step.values, *ACL_CODES),
+        reason="Neither changes anything. Kafka fails with an exception while it parses the request.",
+    ),
+    Known(
+        "AlterConfigs refuses a resource that is named twice.",
+        "It may never answer.",
+        kinds=("AlterConfigs: waits on Kafka, INVALID_REQUEST here",),
+        when=lambda difference: difference.step.change == "resources: repeated",
+        reason="Kafka decides on the same error, but its response is lost.",
+    ),
+    Known(
+        "The name of a broker setting has 1 to 255 characters.",
+        "Any name is stored.",
+        kinds=("*AlterConfigs responses.error_code: * on Kafka, INVALID_REQUEST here",),
+        when=lambda difference: (
+            difference.step.change
+            in ("resources.configs.name: empty", "resources.configs.name: long", "resources.configs: unknown")
+            and difference.kafka["resource_type"] == BROKER_CONFIG
+            and difference.kind.split()[2] in ("NONE", "INVALID_CONFIG")
+        ),
+        reason="Unknown names are stored and logged, so they have a bound (broker/README.md). No setting has such a name.",
+    ),
+    Known(
+        "A thread count can be changed to any positive number, and has no effect.",
+        "One change can at most halve or double it.",
+        kinds=("*AlterConfigs responses.error_code: INVALID_REQUEST on Kafka, NONE here",),
+        when=lambda difference: any(
+            config["name"] == "num.io.threads" and config["value"] != "8"
+            for resource in difference.step.values["resources"]
+            for config in resource["configs"]
+        ),
+        reason="Scripts that work with release 0.11 would fail (ADR 0108).",
+    ),
+    Known(
+        "A cursor beyond a topic's last partition gives no next cursor for it.",
+        "The largest partition number gives a negative one.",
+        kinds=("DescribeTopicPartitions next_cursor: differs", "DescribeTopicPartitions topics: more here"),
+        when=lambda difference: difference.step.change == "cursor.partition_index: maximum",
+        reason="An integer overflows in Kafka.",
+    ),
+    Known(
+        "GetTelemetrySubscriptions can be repeated at once.",
+        "It is refused until the push interval has passed.",
+        kinds=("GetTelemetrySubscriptions error_code: THROTTLING_QUOTA_EXCEEDED on Kafka, NONE here",),
+        reason="Telemetry is not built, so no client instance is remembered. Clients are not offered the API (ADR 0056).",
+    ),
+    Known(
+        "A quorum request from a node that is no voter, or for another voter, is refused as such, whatever its epoch.",
+        "A stale epoch is refused first.",
+        kinds=(
+            "Vote error_code: NONE on Kafka, INVALID_VOTER_KEY here",
+            "BeginQuorumEpoch error_code: NONE on Kafka, INVALID_VOTER_KEY here",
+            *(
+                f"{api} topics.partitions.error_code: FENCED_LEADER_EPOCH on Kafka, {code} here"
+                for api in ("Vote", "*QuorumEpoch")
+                for code in ("INCONSISTENT_VOTER_SET", "INVALID_VOTER_KEY")
+            ),
+        ),
+        when=lambda difference: bool(errors(difference.kafka)),
+        reason="Both refuse. A released node adopts the epoch in FENCED_LEADER_EPOCH, even if it is another quorum's.",
+    ),
+    Known(
+        "A broker's session begins with its registration, so another process cannot take its id at once.",
+        "It begins with the first heartbeat.",
+        kinds=("BrokerRegistration error_code: * on Kafka, DUPLICATE_BROKER_REGISTRATION here",),
+        reason="A real broker sends its first heartbeat at once, so on Kafka the second process only wins a race.",
+    ),
+    Known(
+        "A static quorum does not register a controller that is not among its voters.",
+        "It registers any.",
+        kinds=("ControllerRegistration error_code: NONE on Kafka, INCONSISTENT_VOTER_SET here",),
+        reason="Released nodes rely on this error to report that controller.quorum.voters differs between nodes.",
     ),
 )
 

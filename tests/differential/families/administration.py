@@ -27,7 +27,7 @@ VALID = {
 }
 ODD_VALUES = (
     *("0", "-1", "-2", "1", "+5", " 7 ", "1_000", "0x10", "1e3", "1.5", "2147483648", "9223372036854775808", "NaN", "٣"),
-    *("TRUE", "false", "yes", "", "*", "delete,compact", "delete,delete", "compact,", "GZIP"),
+    *("Infinity", "TRUE", "false", "yes", "", "*", "delete,compact", "delete,delete", "compact,", "GZIP"),
 )
 
 
@@ -78,7 +78,8 @@ class Administration(Family):
         # All sequences share the broker's settings, so their changes are only validated.
         is_shared = resource["resource_type"] == BROKER_CONFIG
         request = {"resources": [resource | {"configs": configs}], "validate_only": is_shared or self.chance(0.4)}
-        self.send(api, keep=["validate_only"] * is_shared, **request)
+        # For an unknown operation, Kafka's controller fails with an exception, and resigns for some seconds.
+        self.send(api, keep=["config_operation", *["validate_only"] * is_shared], **request)
 
     @action(2)
     def describe_configs(self) -> None:

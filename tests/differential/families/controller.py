@@ -106,12 +106,10 @@ class Controller(Family):
         api, partition, request = self.pick(
             ("Vote", candidate | self.pick({}, directories), {"voter_id": 1}),
             ("BeginQuorumEpoch", leader, {"voter_id": 1, "leader_endpoints": [ENDPOINT]}),
-            ("BeginQuorumEpoch", leader | {"voter_directory_id": DIRECTORY}, {"voter_id": ABSENT_BROKER, "cluster_id": "~other"}),
+            ("BeginQuorumEpoch", leader | {"voter_directory_id": DIRECTORY}, {"voter_id": self.pick(1, ABSENT_BROKER)}),
             ("EndQuorumEpoch", leader | successors, {"leader_endpoints": [ENDPOINT]}),
         )
-        # Our controller stops when a leader names it with the id of another directory, so only another voter is named so.
-        keep = ["voter_id", "voter_directory_id"] * (api == "BeginQuorumEpoch")
-        self.send(api, keep=keep, topics=[{"topic_name": METADATA_TOPIC, "partitions": [partition]}], **CLUSTER | request)
+        self.send(api, topics=[{"topic_name": METADATA_TOPIC, "partitions": [partition]}], **CLUSTER | request)
 
     @action()
     def fetch_snapshot(self) -> None:
