@@ -13,7 +13,14 @@ import pytest
 from tinykraft.config.definitions import RACK_AWARE_SELECTOR
 from tinykraft.log.transactions import TxnMarker
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState
+from tinykraft_wire.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    PartitionData,
+    ReplicaState,
+)
 from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 
 from .moving import Moving
@@ -58,7 +65,21 @@ def test_nobody_is_redirected_without_a_selector() -> None:
     cluster = with_a_record()
     assert fetch(cluster, 1, "r2").records
     assert fetch(cluster, 2, "r2").records
+    assert fetch(cluster, 2, "", epoch=0).records
     assert fetch(cluster, 2, "").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_a_session_tells_a_follower_the_high_watermark_again_after_a_leader_epoch_change() -> None:
+    cluster = with_a_record()
+
+    def ask(epoch: int, **session: int) -> FetchResponse:
+        partition = FetchPartition(partition=0, fetch_offset=1, current_leader_epoch=epoch, partition_max_bytes=10_000)
+        topic = FetchTopic(topic_id=cluster.replica(1).topic_id, partitions=[partition])
+        return cluster.ask(1, FetchRequest(replica_state=ReplicaState(replica_id=2), topics=[topic], **session))
+
+    session_id = ask(-1, session_epoch=0).session_id
+    assert ask(-1, session_id=session_id, session_epoch=1).responses == []
+    assert ask(0, session_id=session_id, session_epoch=2).responses[0].partitions[0].high_watermark == 1
 
 
 def test_a_replica_outside_the_isr_is_not_named_and_does_not_serve(cluster: Moving) -> None:

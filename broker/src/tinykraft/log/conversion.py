@@ -1,7 +1,7 @@
 """Recompresses a client's batch with the codec that its topic's `compression.type` requires, as Kafka's ``LogValidator`` does.
 
-Only the codec, the length and the checksum change, unless the records' offsets are wrong (`renumber`). Batches from replication
-and compaction keep their codec.
+Only the codec, the length and the checksum change, unless the records' offsets are wrong or the base timestamp is not the first
+record's (`renumber`). Batches from replication and compaction keep their codec.
 """
 
 from typing import NamedTuple

@@ -530,7 +530,7 @@ class LocalLog:
     def max_timestamp_offset(self, upper_offset: int) -> Search:
         """Start a search for the first record with the largest timestamp. It finds None unless that is below `upper_offset`."""
         try:
-            return self._reader.max_timestamp_offset(range(self.log_start_offset, upper_offset))
+            return self._reader.max_timestamp_offset(range(upper_offset))  # As in Kafka, it may be before the log's start.
         except OSError as error:
             raise self._unreadable(error) from error
 

@@ -214,6 +214,8 @@ class ProducerState:
         if sequences and self.verifications.guards:
             self.verifications.check_sequence(header, has_batches=entry is not None and bool(entry.batches))
         if entry is None:
+            if header.producer_epoch < NO_PRODUCER_EPOCH:
+                raise _stale_epoch(producer_id, header.producer_epoch, ProducerEntry())
             return None
         if sequences:
             self._check_sequence(header, entry)

@@ -25,6 +25,7 @@ from tinykraft_wire.record.batch import (
     LOG_OVERHEAD,
     MAGIC,
     MAGIC_POSITION,
+    NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
     NO_TIMESTAMP,
     RECORD_OVERHEAD_MIN,
@@ -40,7 +41,7 @@ from tinykraft_wire.record.batch import (
     stamp,
 )
 from tinykraft_wire.record.compression import LZ4, NONE, ZSTD
-from tinykraft_wire.record.records import InvalidRecord
+from tinykraft_wire.record.records import InvalidRecord, read_records
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert, renumber
@@ -216,8 +217,11 @@ def _rewritten(
         return repaired
     if oldest < NO_TIMESTAMP:
         raise InvalidRecord(f"a record with the negative timestamp {oldest} cannot be converted to the topic's compression")
+    has_producer = header.producer_id != NO_PRODUCER_ID
+    if (header.producer_epoch == NO_PRODUCER_EPOCH or header.base_sequence < 0) if has_producer else header.is_transactional:
+        raise InvalidRecord("a batch that lacks its producer's id, epoch or sequence number cannot be converted")
     header = repaired[0] if repaired else header
-    if not is_numbered:
+    if not is_numbered or next(iter(read_records(records, header))).timestamp != header.base_timestamp:
         header, records = yield from renumber(records, header)
     return (yield from convert(records, header, rules.compression, rules.max_message_bytes))
 
@@ -244,7 +248,7 @@ def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules)
         raise InvalidRecord("clients are not allowed to write control records")
     if header.attributes & CODEC_MASK > ZSTD:
         raise InvalidRecord(f"unknown compression codec {header.codec}")
-    if header.producer_id != NO_PRODUCER_ID and header.base_sequence < 0:
+    if header.producer_id > NO_PRODUCER_ID and header.base_sequence < 0:
         raise InvalidRecord(f"the sequence number {header.base_sequence} of producer {header.producer_id} is negative")
 
 

@@ -265,7 +265,9 @@ class ReplicaManager:
         """
         leader = partition.leading(leader_epoch, for_follower=True)
         if fetch.replica_id not in leader.followers:
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {fetch.replica_id} is not a replica of {partition}")
+            # A sender that names the right leader epoch may know of a reassignment that this node has yet to learn.
+            code = ErrorCode.UNKNOWN_LEADER_EPOCH if leader_epoch >= 0 else ErrorCode.NOT_LEADER_OR_FOLLOWER
+            raise KafkaError(code, f"broker {fetch.replica_id} is not a replica of {partition}")
         if NO_BROKER_EPOCH < fetch.broker_epoch < self._registered_epoch(fetch.replica_id):
             why = f"broker {fetch.replica_id} fetches with the stale broker epoch {fetch.broker_epoch}"
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, why)

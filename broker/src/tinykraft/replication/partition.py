@@ -356,7 +356,7 @@ class Partition:
 
         Raises KafkaError (OFFSET_OUT_OF_RANGE) if the offset is outside this log, or the epoch is newer than all of its own.
         """
-        if fetch.last_fetched_epoch == NO_EPOCH:
+        if fetch.last_fetched_epoch <= NO_EPOCH:
             if fetch.offset > self.log.log_end_offset:
                 # The follower is past this log's end, as after an unclean election, and has no epoch to compare.
                 return DivergingEpoch(self.leader_epoch, self.log.log_end_offset)

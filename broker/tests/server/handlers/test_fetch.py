@@ -156,13 +156,42 @@ def test_first_batch_is_returned_even_if_it_exceeds_the_limits(node: Node) -> No
     assert [len(values(found["t", index])) for index in (0, 1)] == [2, 0]
 
 
-@pytest.mark.parametrize("max_bytes", [0, -1, -(2**31)])
-def test_negative_size_limit_counts_as_zero(node: Node, max_bytes: int) -> None:
+def test_a_size_limit_of_zero_allows_one_batch(node: Node) -> None:
     node.topic("t", 2)
     for index in (0, 1):
         node.produce("t", b"x", index=index)
-    found = parts(node.ask(request(wanted("t", 0, 0, max_bytes=max_bytes)), BY_NAME))
+    found = parts(node.ask(request(wanted("t", 0, 0, max_bytes=0)), BY_NAME))
     assert [len(values(found["t", index])) for index in (0, 1)] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        request(wanted("t", 0, max_bytes=-1)),
+        request(wanted("t", 0, max_bytes=-(2**31))),
+        request(wanted("t", 0), max_bytes=-1),
+        request(wanted("t", 0), isolation_level=2),
+    ],
+)
+def test_a_negative_size_limit_or_an_unknown_isolation_level_is_refused(node: Node, sent: FetchRequest) -> None:
+    node.topic("t")
+    node.produce("t", b"x")
+    assert parts(node.ask(sent, BY_NAME))["t", 0].error_code == ErrorCode.INVALID_REQUEST
+
+
+def test_any_negative_leader_epoch_means_none(node: Node) -> None:
+    node.topic("t")
+    node.produce("t", b"x")
+    assert values(parts(node.ask(request(wanted("t", 0, epoch=-7)), BY_NAME))["t", 0]) == [b"x"]
+
+
+def test_aborted_transactions_are_null_where_they_are_in_kafka(node: Node) -> None:
+    node.topic("t", 4)
+    for index in (0, 1):
+        node.produce("t", b"x", index=index)
+    # The partitions: read, too large, at its end, out of range, and missing.
+    found = parts(node.ask(request(wanted("t", 0, 0, 0, 9, 0, max_bytes=1), isolation_level=1), BY_NAME))
+    assert [data.aborted_transactions for data in found.values()] == [[], None, [], None, []]
 
 
 def test_fetch_max_bytes_limits_the_response() -> None:
@@ -394,14 +423,17 @@ def test_session_adds_and_forgets_partitions(node: Node) -> None:
     assert gone.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_session_resends_the_high_watermark_after_a_leader_epoch_change(node: Node) -> None:
+def test_session_tells_a_consumer_nothing_again_after_a_leader_epoch_change(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a")
     session = opened(node, wanted("t", 1))
-    same = node.ask(request(wanted("t", 1), session_id=session, session_epoch=1), BY_NAME)
-    assert parts(same) == {}
-    other = node.ask(request(wanted("t", 1, epoch=0), session_id=session, session_epoch=2), BY_NAME)
-    assert parts(other)["t", 0].high_watermark == 1
+    assert parts(node.ask(request(wanted("t", 1, epoch=0), session_id=session, session_epoch=1), BY_NAME)) == {}
+
+
+@pytest.mark.parametrize(("epoch", "code"), [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER), (0, ErrorCode.UNKNOWN_LEADER_EPOCH)])
+def test_the_error_for_an_unknown_follower_depends_on_its_leader_epoch(node: Node, epoch: int, code: ErrorCode) -> None:
+    node.topic("t")
+    assert parts(node.ask(request(wanted("t", 0, epoch=epoch), replica_id=9), BY_NAME))["t", 0].error_code == code
 
 
 def test_session_rejects_a_wrong_epoch_id_or_topic_naming(node: Node) -> None:
@@ -501,3 +533,14 @@ def test_consumer_skips_batches_emptied_by_compaction(node: Node) -> None:
     # When nothing follows, the last empty batch tells the consumer that it has reached the end.
     emptied: Any = log.slice(0, 1 << 20, last, skip_empty=True)
     assert [header.next_offset for header, _ in iter_batches(emptied.read())] == [last]
+
+
+def test_a_session_can_begin_without_partitions(node: Node) -> None:
+    assert node.ask(request(session_epoch=0), BY_NAME).session_id
+
+
+def test_a_follower_is_not_sent_the_endpoints_of_leaders(node: Node) -> None:
+    node.topic("t")
+    topic = FetchTopic(topic_id=node.partition("t").topic_id, partitions=[FetchPartition()])
+    response = node.ask(request(topic, replica_state=ReplicaState(replica_id=9)), 16)
+    assert (response.responses[0].partitions[0].current_leader.leader_id, response.node_endpoints) == (1, [])

@@ -138,3 +138,14 @@ def test_new_leader_withholds_the_end_offset_until_it_has_caught_up(
 def test_max_timestamp_ignores_uncommitted_records(filled: Node) -> None:
     filled.partition("t").high_watermark = 2
     assert found(filled, MAX_TIMESTAMP) == (-1, -1, -1)
+
+
+def test_max_timestamp_may_be_that_of_a_deleted_record(filled: Node) -> None:
+    filled.partition("t").log.advance_start(3)
+    assert found(filled, MAX_TIMESTAMP) == (5000, 2, 0)
+
+
+def test_an_unknown_isolation_level_is_refused(filled: Node) -> None:
+    asked = request(LATEST)
+    asked.isolation_level = 2
+    assert filled.ask(asked).topics[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST

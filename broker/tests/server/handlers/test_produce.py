@@ -19,10 +19,12 @@ from tinykraft.server.services import CloseConnection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, RemoveTopicRecord, TopicRecord
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tinykraft_wire.record.batch import HEADER_SIZE, read_header, stamp
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from ..world import Node, batch, codes, produce_request, running
+from . import test_fetch
 
 
 def test_batches_are_appended_one_after_another(node: Node) -> None:
@@ -228,3 +230,54 @@ def test_full_disk_returns_a_storage_error_until_space_is_free() -> None:
         assert node.produce_batch("t", batch(b"v" * 1000)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
         storage.capacity_bytes = None
         assert node.produce("t", b"v") == 1
+
+
+def test_a_malformed_batch_fails_its_partition_although_a_valid_one_follows(node: Node) -> None:
+    node.topic("t")
+    batches = [PartitionProduceData(records=records) for records in (batch(b"v")[:-1], batch(b"v"))]
+    (topic,) = node.ask(ProduceRequest(acks=1, topic_data=[TopicProduceData(name="t", partition_data=batches)]), 12).responses
+    assert (codes(topic.partition_responses), node.partition("t").log.log_end_offset) == (["INVALID_RECORD"], 0)
+
+
+def test_a_topic_without_batches_is_left_out_of_the_response(node: Node) -> None:
+    assert node.ask(ProduceRequest(acks=1, topic_data=[TopicProduceData(name="t")]), 12).responses == []
+
+
+def test_only_an_error_of_the_append_tells_the_log_start_offset(node: Node) -> None:
+    node.topic("t", cleanup_policy="compact")
+    keyless = build_batch([Record(0, 1000, None, b"v")])
+    results = [node.produce_batch("t", records) for records in (keyless, keyless * 2, keyless[:-1] + b"?")]
+    assert codes(results) == ["INVALID_RECORD", "INVALID_RECORD", "CORRUPT_MESSAGE"]
+    assert [result.log_start_offset for result in results] == [0, -1, -1]
+
+
+def test_any_negative_producer_id_means_none(node: Node) -> None:
+    node.topic("t")
+    assert node.produce_batch("t", with_header(batch(b"v"), producer_id=-7)).error_code == ErrorCode.NONE
+
+
+def test_a_producer_epoch_below_minus_one_is_stale(node: Node) -> None:
+    node.topic("t")
+    sent = with_header(batch(b"v"), producer_id=7, producer_epoch=-7, base_sequence=0)
+    assert node.produce_batch("t", sent).error_code == ErrorCode.INVALID_PRODUCER_EPOCH
+
+
+@pytest.mark.parametrize("fields", [{"producer_id": -7}, {"producer_id": 7, "base_sequence": 0}])
+def test_a_batch_with_a_part_of_a_producer_is_not_converted(node: Node, fields: dict[str, int]) -> None:
+    node.topic("t", compression_type="gzip")
+    assert node.produce_batch("t", with_header(batch(b"v"), **fields)).error_code == ErrorCode.INVALID_RECORD
+
+
+def test_a_converted_batch_has_the_timestamp_of_its_first_record_as_its_base(node: Node) -> None:
+    node.topic("t", compression_type="gzip")
+    sent = bytearray(batch(b"v", timestamp=1000))
+    sent[HEADER_SIZE + 2] = 14  # The record's timestamp delta becomes 7.
+    node.produce_batch("t", with_header(sent))
+    stored = node.ask(test_fetch.request(test_fetch.wanted("t", 0)), test_fetch.BY_NAME).responses[0].partitions[0].records
+    assert read_header(stored).base_timestamp == 1007
+
+
+def with_header(records: bytes | bytearray, **fields: int) -> bytes:
+    """Return a batch with these header fields, and a correct checksum."""
+    header = read_header(records)._replace(**fields)
+    return b"".join(stamp(records, header, timestamp_type=header.timestamp_type, max_timestamp=header.max_timestamp)[1])

@@ -130,6 +130,12 @@ def test_a_leader_adds_and_verifies_for_many_transactions_at_once(node: Node) ->
     assert node.ask(AddPartitionsToTxnRequest()).results_by_transaction == []
 
 
+def test_a_verification_answers_once_for_each_partition(node: Node) -> None:
+    asked = AddPartitionsToTxnTransaction(topics=topics_of({"t": [0, 0], "u": []}), verify_only=True, **init(node, "a"))
+    (result,) = node.ask(AddPartitionsToTxnRequest(transactions=[asked])).results_by_transaction
+    assert [(topic.name, len(topic.results_by_partition)) for topic in result.topic_results] == [("t", 1)]
+
+
 def test_a_transaction_is_described_from_its_start_to_its_markers(node: Node) -> None:
     producer, started_ms = init(node, "a"), node.clock.wall_ms()
     add(node, producer, t=[1, 0])

@@ -166,3 +166,8 @@ def test_metrics_show_the_stable_offset_lag_and_late_transactions(opened: Node) 
     assert metrics() == (3, 1)
     end(opened, marker())
     assert metrics() == (0, 0)
+
+
+def test_a_marker_of_the_unknown_transaction_version_is_refused(node: Node) -> None:
+    node.topic("t")
+    assert end(node, marker(transaction_version=-1)) == {7: ["INVALID_REQUEST"]}

@@ -275,7 +275,6 @@ def test_partition_created_during_the_wait_rejects_the_unverified_batch(
         (request(records(), records(producer_id=8)), ["INVALID_PRODUCER_ID_MAPPING"] * 2),
         (request(records(), records(epoch=1)), ["INVALID_PRODUCER_ID_MAPPING"] * 2),
         (request(records(), topic=TRANSACTION_STATE), ["INVALID_TOPIC_EXCEPTION"]),
-        (request(records(), acks=2), ["INVALID_REQUIRED_ACKS"]),
         (request(records()[:40]), ["INVALID_RECORD"]),
         (request(records()[:-1]), ["INVALID_RECORD"]),
         (request(records() + records(1)), ["INVALID_RECORD"]),
@@ -312,3 +311,9 @@ def test_disabling_verification_does_not_disable_adding_partitions(node: Node, c
     assert (errors(client), coordinator.asked) == (["NONE"], [])
     Client(node).send(request(records(producer_id=8)), ADDING)
     assert [transaction.producer_id for transaction in coordinator.asked] == [8]
+
+
+def test_invalid_acks_are_refused_after_the_verification(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records(), acks=2), ADDING)
+    coordinator.answer("NONE")
+    assert (errors(client, ADDING), node.partition("t").log.log_end_offset) == (["INVALID_REQUIRED_ACKS"], 0)

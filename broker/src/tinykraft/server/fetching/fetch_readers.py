@@ -44,8 +44,8 @@ class Found:
     diverging: DivergingEpoch | None = None
     batches: Batches | None = None
     size: int = 0
-    # The aborted transactions among the batches, for a consumer with read_committed.
-    aborted: Sequence[AbortedTransaction] = ()
+    # The aborted transactions among the batches, for a consumer with read_committed. None is sent as null.
+    aborted: Sequence[AbortedTransaction] | None = None
     high_watermark: int = -1
     log_start_offset: int = -1
     redirect: Redirect | None = None
@@ -93,8 +93,11 @@ class ConsumerReader:
 
     is_follower = False
 
-    def __init__(self, asked: FetchContext, replicas: ReplicaManager, *, read_committed: bool = False) -> None:
+    def __init__(
+        self, asked: FetchContext, replicas: ReplicaManager, *, read_committed: bool = False, leader_only: bool = True
+    ) -> None:
         self.read_committed = read_committed
+        self._leader_only = leader_only
         self._asked = asked
         self._replicas = replicas
         # While it waits: the partitions with their epochs and sizes at the last read, and how many bytes were missing then.
@@ -106,7 +109,11 @@ class ConsumerReader:
         return self._asked.partitions.items()
 
     def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Outcome:
-        partition.leading(wanted.current_leader_epoch)  # Raises KafkaError unless this node leads in that epoch.
+        # A consumer that names no leader epoch would never learn that the leader has moved, if a follower served it.
+        if partition.leader is not None or self._leader_only or wanted.current_leader_epoch < 0:
+            partition.leading(wanted.current_leader_epoch)  # Raises KafkaError unless this node leads in that epoch.
+        else:
+            partition.check_readable(wanted.current_leader_epoch)
         if wanted.last_fetched_epoch >= 0 and (diverging := _truncation(partition, wanted)):
             return diverging
         read = partition.read_stable if self.read_committed else partition.read

@@ -85,13 +85,13 @@ class FetchSessions:
         named = _named(request)
         if request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH):
             self.close(request.session_id)
-            begins = named and request.session_epoch == INITIAL_EPOCH
+            begins = request.session_epoch == INITIAL_EPOCH
             return FetchContext(named, named, self._sessions.get(self.open(named, now_ms, by_id=by_id)) if begins else None)
         session = self.resume(request.session_id, request.session_epoch, now_ms, by_id=by_id)
         for key, wanted in named.items():
             known = session.partitions.get(key)
             # Keep what the client was last sent, except across a leader epoch change: a follower may have ignored that response.
-            if known is not None and known.current_leader_epoch == wanted.current_leader_epoch:
+            if known is not None and (known.current_leader_epoch == wanted.current_leader_epoch or session.follower is None):
                 wanted.told = known.told
             session.partitions[key] = wanted
         for topic in request.forgotten_topics_data:
@@ -152,7 +152,8 @@ def _named(request: FetchRequest) -> dict[PartitionKey, Wanted]:
     named = {}
     for topic in request.topics:
         for p in topic.partitions:
+            epoch = p.current_leader_epoch if p.current_leader_epoch >= 0 else -1  # In a Fetch, any negative epoch means none.
             named[topic.topic_id, topic.topic, p.partition] = Wanted(
-                p.fetch_offset, p.partition_max_bytes, p.current_leader_epoch, p.last_fetched_epoch, p.log_start_offset
+                p.fetch_offset, p.partition_max_bytes, epoch, p.last_fetched_epoch, p.log_start_offset
             )
     return named

@@ -19,17 +19,23 @@ def with_few_repeats(group_ids: Iterable[str]) -> Iterator[str]:
 
 
 def without_repeats(
-    topics: Iterable[Topic], field: str, index: str, key: Callable[[Any], Hashable] = attrgetter("name")
+    topics: Iterable[Topic],
+    field: str,
+    index: str,
+    key: Callable[[Any], Hashable] = attrgetter("name"),
+    stays: Callable[[Any], object] = lambda _: False,
 ) -> list[Topic]:
     """Return the first entry of each topic, changed so that its list `field` has the last entry of each of its partitions.
 
     `index` is the name of the field with a partition's number, and `key` identifies a topic. One without partitions is dropped.
+    An entry for which `stays` is true is not replaced by a later one.
     """
     merged: dict[Hashable, tuple[Topic, dict[int, Any]]] = {}
     for topic in topics:
         for partition in getattr(topic, field):
             _, partitions = merged.setdefault(key(topic), (topic, {}))
-            partitions[getattr(partition, index)] = partition
+            if (number := getattr(partition, index)) not in partitions or not stays(partitions[number]):
+                partitions[number] = partition
     for topic, partitions in merged.values():
         setattr(topic, field, list(partitions.values()))
     return [topic for topic, _ in merged.values()]

@@ -13,6 +13,7 @@ from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult,
+    AddPartitionsToTxnTopic,
     AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 )
@@ -74,7 +75,13 @@ def _add(
 ) -> None:
     version = context.api_version
     partitions = frozenset((topic.name, index) for topic in transaction.topics for index in topic.partitions)
-    if refused := _refusals(partitions, context, broker):  # If any partition is refused, none is added.
+    refused = _refusals(partitions, context, broker)
+    if refused or transaction.verify_only:  # Kafka then answers once for each partition, and else echoes the request.
+        indexes: dict[str, dict[int, None]] = {}
+        for topic in transaction.topics:
+            indexes.setdefault(topic.name, {}).update(dict.fromkeys(topic.partitions))
+        transaction.topics = [AddPartitionsToTxnTopic(name=name, partitions=[*found]) for name, found in indexes.items() if found]
+    if refused:  # If any partition is refused, none is added.
         on_results(_results(transaction, lambda key: refused.get(key, ErrorCode.OPERATION_NOT_ATTEMPTED)))
         return
 

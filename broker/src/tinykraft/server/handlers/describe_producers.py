@@ -1,10 +1,7 @@
 """DescribeProducers (API key 61), version 0: the state of idempotent and transactional producers in this broker's replicas.
 
-A partition that is named twice is described once, so the response is bounded by the state of this broker.
 Leaders and followers both answer. This corresponds to Kafka's ``ReplicaManager.activeProducerState``.
 """
-
-from collections.abc import Iterable
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_producers import (
@@ -19,22 +16,38 @@ from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.metadata import topic_names
 from tinykraft.server.services import BrokerServices, RequestContext
 
+# A partition that is named twice is described twice, as in Kafka. This bounds the producers in such repetitions.
+REPEATED_PRODUCERS_MAX = 10_000
+
 
 def handle(request: DescribeProducersRequest, context: RequestContext, broker: BrokerServices) -> DescribeProducersResponse:
-    asked: dict[str, dict[int, None]] = {}
+    described: dict[tuple[str, int], PartitionResponse] = {}
+    repeated = 0
+
+    def describe(name: str, index: int) -> PartitionResponse:
+        nonlocal repeated
+        if (name, index) not in described:
+            described[name, index] = _partition(name, index, broker)
+        elif (repeated := repeated + len(described[name, index].active_producers)) > REPEATED_PRODUCERS_MAX:
+            why = "the request names its partitions too often; name each once"
+            return PartitionResponse(partition_index=index, error_code=ErrorCode.INVALID_REQUEST, error_message=why)
+        return described[name, index]
+
+    response = DescribeProducersResponse()
     for topic in request.topics:
-        asked.setdefault(topic.name, {}).update(dict.fromkeys(topic.partition_indexes))
-    return DescribeProducersResponse(topics=[_topic(name, indexes, context, broker) for name, indexes in asked.items()])
+        code = _topic_error(topic.name, context, broker)
+        partitions = [
+            PartitionResponse(partition_index=index, error_code=code) if code else describe(topic.name, index)
+            for index in topic.partition_indexes
+        ]
+        response.topics.append(TopicResponse(name=topic.name, partitions=partitions))
+    return response
 
 
-def _topic(name: str, indexes: Iterable[int], context: RequestContext, broker: BrokerServices) -> TopicResponse:
+def _topic_error(name: str, context: RequestContext, broker: BrokerServices) -> ErrorCode:
     if topic_names.problem(name) is not None:  # The name is not a valid topic name.
-        code = ErrorCode.INVALID_TOPIC_EXCEPTION
-    elif not broker.authorizer.allows(context, READ_TOPIC, name):
-        code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    else:
-        return TopicResponse(name=name, partitions=[_partition(name, index, broker) for index in indexes])
-    return TopicResponse(name=name, partitions=[PartitionResponse(partition_index=index, error_code=code) for index in indexes])
+        return ErrorCode.INVALID_TOPIC_EXCEPTION
+    return ErrorCode.NONE if broker.authorizer.allows(context, READ_TOPIC, name) else ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 def _partition(topic: str, index: int, broker: BrokerServices) -> PartitionResponse:

@@ -55,6 +55,7 @@ MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.
 RESPONSE_BYTES_MAX = 1 << 30
 READ_COMMITTED = 1
+ISOLATION_LEVELS = (0, READ_COMMITTED)
 RACKS_SINCE, DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 11, 12, 13, 16  # the first request version with each feature
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
@@ -96,7 +97,7 @@ def _consumer_reader(request: FetchRequest, context: RequestContext, broker: Bro
     if DEBUGGING_REPLICA_ID in (request.replica_id, request.replica_state.replica_id):
         return DebuggingReader(asked, replicas, read_committed=read_committed)
     if context.api_version < RACKS_SINCE or not (replicas.is_rack_aware or request.rack_id):
-        return ConsumerReader(asked, replicas, read_committed=read_committed)
+        return ConsumerReader(asked, replicas, read_committed=read_committed, leader_only=context.api_version < RACKS_SINCE)
     brokers = broker.metadata.image.brokers if replicas.is_rack_aware and request.rack_id else {}
     rack, listener = request.rack_id, context.listener_name
     in_rack = {node_id for node_id, known in brokers.items() if known.rack == rack and broker.reachable(node_id, listener)}
@@ -123,7 +124,7 @@ def _deny_follower(asked: FetchContext) -> FetchResponse:
 def _refused(keys: Iterable[PartitionKey], code: ErrorCode) -> list[FetchableTopicResponse]:
     topics: dict[tuple[uuid.UUID, str], list[PartitionData]] = {}
     for topic_id, name, index in keys:
-        data = PartitionData(partition_index=index, error_code=code, high_watermark=-1, records=b"")
+        data = PartitionData(partition_index=index, error_code=code, high_watermark=-1, aborted_transactions=[], records=b"")
         topics.setdefault((topic_id, name), []).append(data)
     return [FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=found) for (topic_id, name), found in topics.items()]
 
@@ -146,6 +147,7 @@ class PendingFetch:
         # By topic, whether the client may read it; None when it may read all.
         self._may_read: dict[str, bool] | None = {} if broker.authorizer.is_enabled and not reader.is_follower else None
         self._min_bytes = min(request.min_bytes, self._max_bytes)
+        self._is_invalid = request.max_bytes < 0 or request.isolation_level not in ISOLATION_LEVELS
         self._by_id = context.api_version >= TOPIC_IDS_SINCE
         self._arrived_ms = broker.clock.monotonic_ms()
         self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
@@ -273,9 +275,13 @@ class PendingFetch:
             if self._may_read is not None and not self._may_read.get(topic):
                 self._check(topic, self._may_read)
             partition = found.partition = self._broker.replicas.find(topic, key[2])
+            if self._is_invalid or wanted.max_bytes < 0:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "a size is negative, or the isolation level is unknown")
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
             if batches is None:
-                pass
+                if self._reader.read_committed:  # As in Kafka, the list is null if the next batch does not fit.
+                    is_too_large = not at_least_one and max_bytes and wanted.fetch_offset < partition.last_stable_offset
+                    found.aborted = None if is_too_large else ()
             elif isinstance(batches, DivergingEpoch):
                 if self._context.api_version < DIVERGING_SINCE:
                     raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"the log of {partition} ends at {batches.end_offset}")
@@ -283,13 +289,12 @@ class PendingFetch:
             elif isinstance(batches, Redirect):
                 found.redirect = batches
             else:
-                if self._reader.read_committed:
-                    found.aborted = partition.log.aborted_in_slice()
+                found.aborted = partition.log.aborted_in_slice() if self._reader.read_committed else None
                 found.batches, found.size = batches, len(batches)
             if self._min_bytes > 1 and found.size < self._min_bytes and (found.size or not at_least_one):
                 found.backlog_bytes = self._backlog_bytes(partition, found, max_bytes)
         except KafkaError as error:
-            found.error = error.code
+            found.error, found.aborted = error.code, () if error.code in MISSING else None
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
                 # Tell the follower where the log starts. In Kafka it needs an extra ListOffsets request for that.
                 found.log_start_offset = found.partition.log.log_start_offset
@@ -331,7 +336,7 @@ class PendingFetch:
         leaders: set[int] = set()
         session, is_incremental = self._asked.session, self._asked.is_incremental
         for result in found:
-            if not _must_report(result, is_incremental=is_incremental):
+            if not _must_report(result, is_incremental=is_incremental, is_follower=self._reader.is_follower):
                 continue
             topic_id, name, index = result.key
             topic = topics.get((topic_id, name))
@@ -342,7 +347,8 @@ class PendingFetch:
             if result.error and result.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
                 leader_id, leader_epoch = self._broker.leader_of(self._broker.replicas.name_of(topic_id) or "", index)
                 data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
-                leaders.add(leader_id)
+                if not self._reader.is_follower:  # A follower has the addresses in its metadata.
+                    leaders.add(leader_id)
             if result.size:
                 self._reader.sent(result)
                 if is_incremental and session is not None:
@@ -390,11 +396,13 @@ class PendingFetch:
             high_watermark=result.high_watermark,
             last_stable_offset=stable,
             log_start_offset=result.log_start_offset,
-            aborted_transactions=[] if self._reader.read_committed and not result.error else None,
+            aborted_transactions=None if result.aborted is None else [],
             records=b"" if batches is None else [batches],
         )
         if result.aborted:
-            data.aborted_transactions = _aborted(result)
+            data.aborted_transactions = [
+                AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in result.aborted
+            ]
         if result.diverging:
             data.diverging_epoch = EpochEndOffset(epoch=result.diverging.epoch, end_offset=result.diverging.end_offset)
         if result.redirect:
@@ -402,11 +410,7 @@ class PendingFetch:
         return data
 
 
-def _aborted(result: Found) -> list[AbortedTransaction]:
-    return [AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in result.aborted]
-
-
-def _must_report(result: Found, *, is_incremental: bool) -> bool:
+def _must_report(result: Found, *, is_incremental: bool, is_follower: bool) -> bool:
     """Return whether the partition belongs in the response, and record it as reported.
 
     After an error the high watermark is -1, so the next result counts as changed. The last stable offset is not compared, because
@@ -416,5 +420,5 @@ def _must_report(result: Found, *, is_incremental: bool) -> bool:
     if is_incremental and result.wanted.told == now and not (result.error or result.size or result.diverging or result.redirect):
         return False
     # A follower that truncates its log ignores the rest of this response (`ReplicaFetcher._take`).
-    result.wanted.told = UNTOLD if result.diverging else now
+    result.wanted.told = UNTOLD if result.diverging and is_follower else now
     return True

@@ -32,27 +32,31 @@ LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING
 SPECIAL_SINCE = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
 NEVER = 2**15  # above every request version, so that an unknown negative timestamp is always unsupported
 CONSUMER, READ_COMMITTED = -1, 1  # the `replica_id` of a consumer, and a value of `isolation_level`
+ISOLATION_LEVELS = (0, READ_COMMITTED)
 LEADER_EPOCH_SINCE = 4
 NOT_AVAILABLE_SINCE = 5
 
 
 def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     named = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
-    request.topics = without_repeats(request.topics, "partitions", "partition_index")
+    allowed = {
+        name: broker.authorizer.allows(context, DESCRIBE_TOPIC, name) for name in dict.fromkeys(t.name for t in request.topics)
+    }
+    denied = [topic for topic in request.topics if not allowed[topic.name]]  # Kafka echoes these, with their repeats.
+    request.topics = without_repeats((t for t in request.topics if allowed[t.name]), "partitions", "partition_index") + denied
     response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
     searches: deque[Lookup] = deque()
     read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER
     is_debugging = request.replica_id == DEBUGGING_REPLICA_ID
     for topic, responses in zip(request.topics, response.topics, strict=True):
-        is_allowed = broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name)
         for item in topic.partitions:
             lookup = Lookup(
                 topic.name, item, context.api_version, broker, read_committed=read_committed, is_debugging=is_debugging
             )
             responses.partitions.append(lookup.response)
-            if not is_allowed:
+            if not allowed[topic.name]:
                 lookup.response.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-            elif named[topic.name, item.partition_index] > 1:
+            elif named[topic.name, item.partition_index] > 1 or request.isolation_level not in ISOLATION_LEVELS:
                 lookup.response.error_code = ErrorCode.INVALID_REQUEST
             elif item.timestamp < 0 and SPECIAL_SINCE.get(item.timestamp, NEVER) > context.api_version:
                 lookup.response.error_code = ErrorCode.UNSUPPORTED_VERSION

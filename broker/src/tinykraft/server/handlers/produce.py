@@ -26,7 +26,7 @@ from tinykraft_wire.protocol.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from tinykraft_wire.record.batch import CODEC_MASK, TRANSACTIONAL_FLAG, Buffer, peek_attributes
+from tinykraft_wire.record.batch import CODEC_MASK, MAGIC, MAGIC_POSITION, TRANSACTIONAL_FLAG, Buffer, peek_attributes
 from tinykraft_wire.record.compression import ZSTD
 
 from tinykraft.authorizer.port import WRITE_TOPIC, WRITE_TRANSACTION
@@ -38,6 +38,7 @@ from tinykraft.log.validation import (
     ValidationRules,
     check_ahead,
     needs_check_ahead,
+    only_batch,
     sent_codec,
 )
 from tinykraft.metadata import topic_names
@@ -62,14 +63,31 @@ Appended = tuple[Partition, AppendInfo]  # where a batch was appended; only earl
 # The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
 Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request version with each feature
+# The errors that come before any look at the batch.
+MISSING_OR_DENIED = (
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+)
+# Kafka tells the log start offset with every error of an append but these.
+WITHOUT_LOG_START = (
+    ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.MESSAGE_TOO_LARGE,
+    ErrorCode.RECORD_LIST_TOO_LARGE,
+    ErrorCode.CORRUPT_MESSAGE,
+    ErrorCode.KAFKA_STORAGE_ERROR,
+)
 
 
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply] | Waiting:
     if broker.metadata.image.quotas:
         _charge_quota(context, broker)
     topics = request.topic_data
-    if topics[1:] or (topics and topics[0].partition_data[1:]):  # As in Kafka, a repeated partition gets only its last batch.
-        request.topic_data = without_repeats(topics, "partition_data", "index", attrgetter("name", "topic_id"))
+    if topics[1:] or (topics and (topics[0].partition_data[1:] or not topics[0].partition_data)):
+        # As in Kafka, a repeated partition gets only its last batch, and fails if any of its batches is malformed.
+        is_malformed = partial(_format_error, version=context.api_version)
+        request.topic_data = without_repeats(topics, "partition_data", "index", attrgetter("name", "topic_id"), is_malformed)
     admissions: Admissions = _take_denied(request, context, broker) if broker.authorizer.is_enabled else {}
     appends = _Appends(request, context, broker, admissions)
     if _is_light(request):
@@ -142,7 +160,7 @@ def _admit(admissions: Admissions, request: ProduceRequest, context: RequestCont
     waiting = Waiting()
 
     def find(topic: TopicProduceData, data: PartitionProduceData) -> Partition:
-        return _find(_name_of(topic, context, broker), data, request, context, broker)
+        return _find(_name_of(topic, context, broker), data, context, broker)
 
     def admitted(found: Admissions) -> None:
         admissions.update(found)
@@ -212,13 +230,21 @@ class _Appends:
         name = _name_of(topic, self._context, broker)
         admission = self._admissions.get(id(data)) if self._admissions else None
         batch: Buffer = data.records or b""  # type: ignore[assignment]
+        partition = None
         try:
             if isinstance(admission, KafkaError):
                 raise KafkaError(admission.code, admission.message)
-            partition = _find(name, data, request, self._context, broker)
+            if request.acks not in VALID_ACKS and broker.leader_of(name or "", data.index) != (-1, -1):  # The partition exists.
+                raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={request.acks} is not one of -1, 0, 1")
+            partition = _find(name, data, self._context, broker)
             info = broker.replicas.append(partition, batch, request.acks, admission)
         except KafkaError as refusal:
-            self._refuse(result, name, broker.refused_batches.error_to_report(name or "", data.index, batch, refusal))
+            # Kafka checks the format first. Doing so only after a refusal gives the same error, and costs valid batches nothing.
+            malformed = None if refusal.code in MISSING_OR_DENIED else _format_error(data, self._context.api_version)
+            error = malformed or broker.refused_batches.error_to_report(name or "", data.index, batch, refusal)
+            self._refuse(result, name, error)
+            if partition is not None and malformed is None and error.code not in WITHOUT_LOG_START:
+                result.log_start_offset = partition.log.log_start_offset
             return
         finally:
             data.records = None  # free it now: a converted batch may be a thousand times as large as what was sent
@@ -276,19 +302,25 @@ class _Appends:
         return response
 
 
-def _find(
-    name: str | None, data: PartitionProduceData, request: ProduceRequest, context: RequestContext, broker: BrokerServices
-) -> Partition:
+def _find(name: str | None, data: PartitionProduceData, context: RequestContext, broker: BrokerServices) -> Partition:
     """The partition of a batch. Raises KafkaError if there is none, or the batch is refused before its partition sees it."""
     if name is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
     partition = broker.replicas.find(name, data.index)
-    if data.records is None:
-        raise KafkaError(ErrorCode.INVALID_RECORD, "the request has no record batch for the partition")
-    if context.api_version < ZSTD_SINCE and sent_codec(cast("Buffer", data.records)) == ZSTD:
-        raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd requires version {ZSTD_SINCE} or later of Produce")
-    if request.acks not in VALID_ACKS:
-        raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={request.acks} is not one of -1, 0, 1")
+    if context.api_version < ZSTD_SINCE and sent_codec(cast("Buffer", data.records or b"")) == ZSTD:
+        raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)  # `_format_error` says why.
     if name in topic_names.INTERNAL:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{name} is an internal topic; clients may not write to it")
     return partition
+
+
+def _format_error(data: PartitionProduceData, version: int) -> KafkaError | None:
+    """Return the error for anything but one whole batch that this version may carry. Source: ``ProduceRequest``."""
+    records = cast("Buffer", data.records or b"")
+    if version < ZSTD_SINCE and sent_codec(records) == ZSTD and records[MAGIC_POSITION] == MAGIC:
+        return KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd requires version {ZSTD_SINCE} or later of Produce")
+    try:
+        only_batch(records)
+    except KafkaError as error:
+        return KafkaError(error.code, error.message)
+    return None

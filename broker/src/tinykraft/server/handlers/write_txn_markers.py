@@ -28,6 +28,7 @@ from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_P
 
 # How long a marker waits for the replicas: the default of Kafka's request.timeout.ms.
 COMMIT_TIMEOUT_MS = 30_000
+UNKNOWN_TRANSACTION_VERSION = -1
 Codes = dict[int, dict[str, dict[int, ErrorCode]]]  # by producer id, topic and partition
 
 
@@ -88,6 +89,8 @@ def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, re
     elif marker.producer_id < 0 or marker.producer_epoch < 0:
         # Kafka fails to build such a batch, and has no code for that.
         respond(ErrorCode.UNKNOWN_SERVER_ERROR)
+    elif marker.transaction_version == UNKNOWN_TRANSACTION_VERSION:
+        respond(ErrorCode.INVALID_REQUEST)
     elif topic == CONSUMER_OFFSETS:
         append = partial(broker.replicas.append_marker, partition, marker)
         broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=respond)
