@@ -8,10 +8,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Any
 
 from differential.comparison import Difference
 from differential.messages import Values, errors, find
 from differential.target import BROKER_CONFIG
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.types import ZERO_UUID
 
 MANUAL = Path(__file__).parents[2] / "docs" / "testing.md"
 TABLE_HEADER = "| here | Apache Kafka | what to do |\n|---|---|---|\n"
@@ -39,6 +42,10 @@ class Known:
 
 def _deliveries(ranges: list[Values]) -> dict[int, int]:
     return {offset: each["delivery_count"] for each in ranges for offset in range(each["first_offset"], each["last_offset"] + 1)}
+
+
+def _sent(difference: Difference, *names: str) -> list[Any]:
+    return find(difference.step.values, *names)
 
 
 KNOWN = (
@@ -78,6 +85,94 @@ KNOWN = (
         "[Share consumers](groups.md#where-share-groups-differ-from-apache-kafka) never get transaction markers.",
         "librdkafka can stall on one.",
         "Test on Kafka too.",
+    ),
+    Known(
+        "A follower refuses a consumer that names neither a leader epoch nor a rack, unless a replica selector is set.",
+        "It serves it from Fetch version 11 on.",
+        "Expect a client without leader epochs to stay with a former leader, and to get records later there.",
+        kinds=("Fetch*NOT_LEADER_OR_FOLLOWER here", "Fetch node_endpoints: more here", "Fetch: waits on Kafka, *"),
+        when=lambda difference: (
+            difference.step.version >= 11
+            and min(_sent(difference, "current_leader_epoch"), default=0) < 0
+            and not difference.step.values["rack_id"]
+            and max(_sent(difference, "replica_id")) < 0
+            and (isinstance(difference.ours, list) or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours))
+        ),
+        reason="The released Celery transport and command line tools name no epoch, and find a new leader through this error.",
+    ),
+    Known(
+        "A Produce request with null for its records gets an error.",
+        "It is never answered.",
+        kinds=("Produce: waits on Kafka, *",),
+        when=lambda difference: None in _sent(difference, "records"),
+        reason="Kafka fails with a NullPointerException, also in its handling of that failure. Neither stores anything.",
+    ),
+    Known(
+        "An empty AddPartitionsToTxn, and WriteTxnMarkers with a repeated partition or an empty marker, are answered.",
+        "They are never answered.",
+        kinds=("AddPartitionsToTxn: waits on Kafka, *", "WriteTxnMarkers: waits on Kafka, *"),
+        when=lambda difference: (
+            difference.step.values.get("transactions") == []
+            or any(not marker["topics"] for marker in difference.step.values.get("markers", [])[1:])
+            or len(indexes := _sent(difference, "partition_indexes")) > len(set(indexes))
+        ),
+        reason="Kafka waits for a number of results that never comes. Only brokers and tools send these requests.",
+    ),
+    Known(
+        "A Fetch with a negative size or an unknown isolation level gets `INVALID_REQUEST` for each partition.",
+        "It fails with an exception, for a size only if there are records to read.",
+        kinds=(
+            "Fetch*INVALID_REQUEST here",
+            "Fetch responses*: more here",
+            "Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",
+        ),
+        when=lambda difference: (
+            bool(errors(difference.ours))
+            and (
+                min(_sent(difference, "max_bytes", "partition_max_bytes")) < 0
+                or _sent(difference, "isolation_level")[0] not in (0, 1)
+            )
+        ),
+        reason="Both refuse such a client, and bad input gets a clear error here.",
+    ),
+    Known(
+        "A response ends with a whole batch, so a later partition that gets no records has null for its aborted transactions.",
+        "A part of a batch uses up `max_bytes`, and that list is then empty.",
+        kinds=("Fetch responses.partitions.aborted_transactions: differs",),
+        when=lambda difference: (
+            (difference.kafka, difference.ours) == ([], None)
+            and _sent(difference, "isolation_level") == [1]
+            and difference.step.values["max_bytes"] < 1000
+        ),
+        reason="No partial batch is sent (ADR 0028). Null and an empty list mean the same to clients.",
+    ),
+    Known(
+        "A checked batch with bytes after the end of its gzip or lz4 data is refused.",
+        "It is stored.",
+        reason="Our codecs cannot read it, so compaction and searches by time would fail on it later.",
+    ),
+    Known(
+        "A Fetch with the topic id zero gets `UNKNOWN_TOPIC_ID`.",
+        "It fails with an exception.",
+        kinds=("Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
+        when=lambda difference: (
+            str(ZERO_UUID) in find({"topics": difference.step.values["topics"]}, "topic_id")
+            and ErrorCode.UNKNOWN_TOPIC_ID in errors(difference.ours)
+        ),
+        reason="Both refuse the request, and bad input gets a clear error here.",
+    ),
+    Known(
+        "A transaction's first batch is accepted if it has the next sequence number, even after a stale batch.",
+        "It is refused until the producer has a new epoch.",
+        "Treat `OUT_OF_ORDER_SEQUENCE_NUMBER` as a reason to abort the transaction.",
+        reason="On Kafka, one late duplicate blocks a correct producer. The sequences take a new epoch there.",
+    ),
+    Known(
+        "A Fetch may close a session with any id.",
+        "The eight largest ids fail with an exception.",
+        kinds=("Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here", "Fetch: UNKNOWN_SERVER_ERROR on Kafka, waits here"),
+        when=lambda difference: difference.step.values.get("session_id") == 2**31 - 1,
+        reason="Kafka looks for a ninth shard of its session cache, which has eight. A client sends only ids that it was given.",
     ),
     Known(
         "Three brokers default to three replicas and `min.insync.replicas=2`.",

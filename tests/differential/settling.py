@@ -58,7 +58,7 @@ def _replicas_agree(target: Target, symbols: Symbols) -> bool:
             (end,) = find(answer, "offset")
             at_end = [{"topic": name, "partitions": [{"partition": index, "fetch_offset": end}]}]
             answers = [target.nodes[node].ask("Fetch", 12, topics=at_end) for node in replicas]
-            # Our followers serve no consumers unless a replica selector is set.
+            # Our followers serve no consumers that name no leader epoch, unless a replica selector is set.
             served = [answer for answer in answers if errors(answer) != [ErrorCode.NOT_LEADER_OR_FOLLOWER]]
             if end < 0 or any(find(answer, "high_watermark") != [end] for answer in served):
                 return False

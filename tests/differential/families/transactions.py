@@ -1,6 +1,7 @@
 """Writes records and offsets in transactions, in the first protocol or in the second (KIP-890), and ends or fences them."""
 
 from collections import Counter
+from typing import Any
 
 from differential.family import TIMEOUT_MS, Family, action
 from differential.messages import TRANSACTIONAL, Values, batch, succeeded
@@ -15,11 +16,14 @@ class Transactions(Family):
     def begin(self) -> None:
         self.is_second_protocol = self.chance()
         self.producer: Values = {"producer_id": -1, "producer_epoch": -1}
-        self.create_topic(TOPIC, [1], [1])
+        # Kafka rolls a segment even for a marker that it then refuses, and a Fetch ends with its segment.
+        self.rolls = self.chance(0.3)
+        self.create_topic(TOPIC, [1], [1], configs={} if self.rolls else {"segment.ms": str(2**62)})
         self.initialize()
 
-    def as_producer(self, api: str, **values: object) -> Values:
-        return self.send(api, self.versions(api), transactional_id=TRANSACTIONAL_ID, **self.producer, **values)
+    def as_producer(self, api: str, **values: Any) -> Values:
+        # A transaction holds a group's partition of the offsets topic. Whether two groups share one differs from run to run.
+        return self.send(api, self.versions(api), keep=["group_id"], transactional_id=TRANSACTIONAL_ID, **self.producer, **values)
 
     def versions(self, api: str) -> tuple[int, ...]:
         return tuple(VERSIONS[api][self.is_second_protocol]) if api in VERSIONS and self.chance(0.95) else ()
@@ -34,6 +38,9 @@ class Transactions(Family):
     def initialize(self) -> None:
         known = self.pick({}, self.producer)
         self.adopt(self.send("InitProducerId", transactional_id=TRANSACTIONAL_ID, transaction_timeout_ms=60_000, **known))
+
+    def begin_new_epoch(self) -> None:
+        self.adopt(self.send("InitProducerId", exact=True, transactional_id=TRANSACTIONAL_ID, transaction_timeout_ms=60_000))
 
     @action()
     def add_partitions(self, index: int | None = None) -> None:
@@ -52,15 +59,24 @@ class Transactions(Family):
         request = {"transactional_id": TRANSACTIONAL_ID, "acks": -1, "timeout_ms": TIMEOUT_MS, "topic_data": topics}
         if succeeded(self.send("Produce", self.versions("Produce"), **request)):
             self.sequences[index] += 2
+        if "base_sequence" in self.sent.change:  # Kafka may now refuse the right sequence number too (`known.py`).
+            self.begin_new_epoch()
 
     @action(2)
-    def commit_offsets(self) -> None:
+    def commit_offsets(self, group_id: str = GROUP_ID) -> None:
         if not self.is_second_protocol and self.chance(0.8):
-            self.as_producer("AddOffsetsToTxn", group_id=GROUP_ID)
+            self.as_producer("AddOffsetsToTxn", group_id=group_id)
         partition = {"partition_index": self.pick(*PARTITIONS), "committed_offset": self.pick(1, 5)}
         partition |= {"committed_leader_epoch": self.pick(-1, 0), "committed_metadata": self.pick(None, "note")}
         member = self.pick({}, {}, {}, {"generation_id": 1, "member_id": "nobody", "group_instance_id": "instance"})
-        self.as_producer("TxnOffsetCommit", group_id=GROUP_ID, topics=[{"name": TOPIC, "partitions": [partition]}], **member)
+        self.as_producer("TxnOffsetCommit", group_id=group_id, topics=[{"name": TOPIC, "partitions": [partition]}], **member)
+
+    @action()
+    def commit_offsets_of_an_odd_group(self) -> None:
+        """Use a transaction of its own, for the reason given in `as_producer`."""
+        self.begin_new_epoch()
+        self.commit_offsets(self.pick("", "~" + "x" * 300, "~a b/é"))
+        self.begin_new_epoch()
 
     @action(4)
     def end(self) -> None:
@@ -68,6 +84,8 @@ class Transactions(Family):
 
     @action()
     def write_markers(self) -> None:
+        if self.rolls:
+            return
         marker = {"transaction_result": self.chance(), "coordinator_epoch": self.pick(0, 0, 0, -1), **self.producer}
         marker |= {"transaction_version": self.pick(0, 1, 2), "topics": [{"name": TOPIC, "partition_indexes": [1]}]}
         # After a marker with a later epoch, the coordinator could not write its own.
