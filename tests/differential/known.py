@@ -90,13 +90,13 @@ KNOWN = (
         "A follower refuses a consumer that names neither a leader epoch nor a rack, unless a replica selector is set.",
         "It serves it from Fetch version 11 on.",
         "Expect a client without leader epochs to stay with a former leader, and to get records later there.",
-        kinds=("Fetch*NOT_LEADER_OR_FOLLOWER here", "Fetch node_endpoints: more here", "Fetch: waits on Kafka, *"),
+        kinds=("Fetch*NOT_LEADER_OR_FOLLOWER here", "Fetch *: more here", "Fetch: waits on Kafka, *"),
         when=lambda difference: (
             difference.step.version >= 11
             and min(_sent(difference, "current_leader_epoch"), default=0) < 0
             and not difference.step.values["rack_id"]
             and max(_sent(difference, "replica_id")) < 0
-            and (isinstance(difference.ours, list) or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours))
+            and ("node_endpoints" in difference.kind or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours))
         ),
         reason="The released Celery transport and command line tools name no epoch, and find a new leader through this error.",
     ),

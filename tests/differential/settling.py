@@ -56,11 +56,10 @@ def _replicas_agree(target: Target, symbols: Symbols) -> bool:
             latest = [{"name": name, "partitions": [{"partition_index": index, "timestamp": LATEST}]}]
             answer = target.nodes[partition["leader_id"]].ask("ListOffsets", replica_id=DEBUGGING_REPLICA, topics=latest)
             (end,) = find(answer, "offset")
-            at_end = [{"topic": name, "partitions": [{"partition": index, "fetch_offset": end}]}]
+            wanted = {"partition": index, "fetch_offset": end, "current_leader_epoch": partition["leader_epoch"]}
+            at_end = [{"topic": name, "partitions": [wanted]}]
             answers = [target.nodes[node].ask("Fetch", 12, topics=at_end) for node in replicas]
-            # Our followers serve no consumers that name no leader epoch, unless a replica selector is set.
-            served = [answer for answer in answers if errors(answer) != [ErrorCode.NOT_LEADER_OR_FOLLOWER]]
-            if end < 0 or any(find(answer, "high_watermark") != [end] for answer in served):
+            if end < 0 or any(find(answer, "high_watermark") != [end] for answer in answers):
                 return False
     return True
 

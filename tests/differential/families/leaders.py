@@ -13,7 +13,9 @@ class Leaders(Records):
     keep = ("timeout_ms", "replica_id", "replica_state")
 
     def create(self) -> None:
-        self.create_topic(TOPIC, [1, 2, 3], [2, 3, 1], configs={"min.insync.replicas": self.pick("1", "2")})
+        # A marker would roll the segment. Kafka then answers a waiting fetch in a race with that marker's replication.
+        configs = {"min.insync.replicas": self.pick("1", "2"), "segment.ms": str(2**62)}
+        self.create_topic(TOPIC, [1, 2, 3], [2, 3, 1], configs=configs)
         self.look_up()
 
     def look_up(self) -> None:
