@@ -81,16 +81,6 @@ def record(arguments: argparse.Namespace, targets: Targets) -> bool:
     return True
 
 
-def unmended(arguments: argparse.Namespace, targets: Targets) -> bool:
-    """Rewrite the kinds of difference that the recordings show and that are not mended yet."""
-    for name in arguments.families:
-        ours = targets("ours", FAMILIES[name].brokers)
-        kinds = {difference.kind for trace in recordings.read(recordings.path_of(name)) for difference in replay(trace, ours)[0]}
-        known.write_unmended(name, kinds)
-        print(f"{name}: {len(kinds)} kinds are not mended")
-    return True
-
-
 def manual(arguments: argparse.Namespace, targets: Targets) -> bool:
     """Write the table of known differences into docs/testing.md."""
     known.MANUAL.write_text(known.with_table(known.MANUAL.read_text()))
@@ -109,10 +99,10 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser("tests/differential", description="Compare our broker with Apache Kafka.")
     subparsers = parser.add_subparsers(required=True)
     commands = {}
-    for run in (survey, replay_files, record, unmended, manual, serve):
+    for run in (survey, replay_files, record, manual, serve):
         commands[run] = subparsers.add_parser(run.__name__.partition("_")[0], help=run.__doc__, description=run.__doc__)
         commands[run].set_defaults(run=run, kafka=[])
-    for run in (survey, record, unmended):
+    for run in (survey, record):
         commands[run].add_argument("--families", nargs="+", choices=FAMILIES, default=list(FAMILIES))
     for run in (survey, record, replay_files):
         commands[run].add_argument("--kafka", type=int, action="append", metavar="PORT", help="use a Kafka that `serve` runs")

@@ -18,7 +18,6 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 
 MANUAL = Path(__file__).parents[2] / "docs" / "testing.md"
 TABLE_HEADER = "| here | Apache Kafka | what to do |\n|---|---|---|\n"
-UNMENDED = Path(__file__).with_name("unmended")
 ACL_CODES = (
     *("resource_type", "resource_type_filter", "resource_pattern_type", "pattern_type_filter"),
     *("operation", "permission_type"),
@@ -410,19 +409,3 @@ def with_table(manual: str) -> str:
     page, tables = re.subn(re.escape(TABLE_HEADER) + r"(\|.*\n)*", lambda _: TABLE_HEADER + rows, manual)
     assert tables == 1, f"{MANUAL} must have one table that begins with {TABLE_HEADER!r}"
     return page
-
-
-# Not mended yet: faults without a reason, which the recordings show. Only the recorded test lets them pass.
-
-
-def unmended(family: str) -> set[str]:
-    path = UNMENDED / f"{family}.txt"
-    return set(path.read_text().splitlines()) if path.exists() else set()
-
-
-def write_unmended(family: str, kinds: set[str]) -> None:
-    path = UNMENDED / f"{family}.txt"
-    path.unlink(missing_ok=True)
-    if kinds:
-        UNMENDED.mkdir(exist_ok=True)
-        path.write_text("".join(f"{kind}\n" for kind in sorted(kinds)))

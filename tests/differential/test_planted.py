@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from differential import known, recordings
+from differential import recordings
 from differential.messages import APIS
 from differential.sequences import replay
 from differential.target import Target, running
@@ -50,4 +50,4 @@ def test_a_planted_fault_is_caught(
     monkeypatch.setitem(vars(APIS[api]), "handler", faulty)
     traces = recordings.read(recordings.path_of(family))
     found = (difference.kind for trace in traces for difference in replay(trace, in_this_process)[0])
-    assert any(kind in new for new in found if new not in known.unmended(family))
+    assert any(kind in new for new in found)

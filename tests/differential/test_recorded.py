@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 import pytest
-from differential import known, recordings
+from differential import recordings
 from differential.brokers import WAITS
 from differential.comparison import Difference
 from differential.covering import covered, declared
@@ -23,15 +23,14 @@ def _may_be_slowness(difference: Difference, trace: Trace) -> bool:
 
 @pytest.mark.parametrize("name", FAMILIES)
 def test_our_broker_answers_as_kafka_did(name: str, ours: Callable[[int], Target]) -> None:
-    target, unmended = ours(FAMILIES[name].brokers), known.unmended(name)
+    target = ours(FAMILIES[name].brokers)
     for trace in recordings.read(recordings.path_of(name)):
         found, _ = replay(trace, target)
-        if any(difference.kind not in unmended and _may_be_slowness(difference, trace) for difference in found):
+        if any(_may_be_slowness(difference, trace) for difference in found):
             found, _ = replay(trace, target, MORE_PATIENCE_SECONDS)
         for difference in found:
-            if difference.kind not in unmended:
-                steps = [step for step, _ in trace[: difference.step.number + 1]]
-                pytest.fail(f"{difference.kind}\n{reported(name, steps, difference)}")
+            steps = [step for step, _ in trace[: difference.step.number + 1]]
+            pytest.fail(f"{difference.kind}\n{reported(name, steps, difference)}")
 
 
 def test_every_version_and_field_that_the_broker_serves_is_recorded() -> None:
