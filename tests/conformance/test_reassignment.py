@@ -241,7 +241,8 @@ def test_tool_generates_executes_verifies_and_rolls_back_a_plan(
     topic, path = three.create("1", filled=True), tmp_path / "plan.json"
     path.write_text(json.dumps({"version": 1, "topics": [{"topic": topic}]}))
     form = '{"version":1,"partitions":[{"topic":"%s","partition":0,"replicas":[%d],"log_dirs":["%s"]}]}'
-    current, proposed = form % (topic, 1, log_directories(three.client, 1)[0].log_dir), form % (topic, 2, "any")
+    directory = json.dumps(log_directories(three.client, 1)[0].log_dir)[1:-1]  # JSON escapes the backslashes of Windows.
+    current, proposed = form % (topic, 1, directory), form % (topic, 2, "any")
     assert tool(TOOL, "--generate", "--topics-to-move-json-file", str(path), "--broker-list", "2") == [
         "Current partition replica assignment",
         current,

@@ -6,6 +6,7 @@ Methods named `*_soon` work in the background, and later call back with an error
 
 import errno
 import os
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from queue import SimpleQueue
@@ -135,6 +136,19 @@ def test_a_closed_file_can_replace_another_and_be_removed_during_its_fsync(imple
     storage.remove(implementation.path("log.deleted"))
     implementation.run_one()
     assert (results, storage.list_directory(implementation.root)) == ([None], [])
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows refuses it")
+def test_without_windows_rules_an_open_file_outlives_its_name(implementation: Implementation) -> None:
+    implementation.storage.has_windows_rules = False
+    file = implementation.storage.open(implementation.path("log"))
+    file.append([b"data"])
+    implementation.storage.rename(implementation.path("log"), implementation.path("log.deleted"))
+    assert file.pread(4, 0) == b"data"
+    implementation.storage.remove(implementation.path("log.deleted"))
+    assert file.pread(4, 0) == b"data"
+    file.close()
+    assert implementation.storage.list_directory(implementation.root) == []
 
 
 def test_directories_are_created_listed_renamed_and_removed(implementation: Implementation) -> None:

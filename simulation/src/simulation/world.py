@@ -86,6 +86,7 @@ class Host:
         self.name = name
         self.clock = NodeClock(simulation.clock)
         self.storage = SimulatedStorage(self.clock)
+        self.storage.has_windows_rules = True
         self.network = SimulatedNetwork(simulation.wires, name)
         self.settings = (
             SHIPPED  # the settings of Kafka's default server.properties
@@ -155,6 +156,7 @@ class Host:
         assert self.broker is None, "the broker must be down"
         self._note("gets an empty disk")
         occurred, self.storage = self.storage.occurred, SimulatedStorage(self.clock)
+        self.storage.has_windows_rules = True
         self.storage.occurred.update(occurred)
 
     def die_within(self, operations: int, mode: CrashMode = "process") -> None:

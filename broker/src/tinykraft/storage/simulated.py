@@ -12,7 +12,7 @@ lane (an independent queue of fsyncs). Reads take `read_delay_ms` when the bytes
 written or read bytes stay in memory until `drop_caches`.
 
 Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves. Windows' rules
-for open files (see `port`) always apply.
+for open files (see `port`) apply with `has_windows_rules`.
 """
 
 import errno
@@ -63,6 +63,8 @@ class SimulatedStorage:
     EMFILE beyond that, also when `fsync_soon` duplicates one), `hold_files`. `occurred` counts the effects of the last four.
     """
 
+    has_windows_rules = False  # The simulation's hosts and the broker's unit tests set it.
+
     def __init__(self, clock: Clock, *, capacity_bytes: int | None = None, fsync_delay_ms: int = FSYNC_DELAY_MS) -> None:
         self._clock = clock
         self.fsync_delay_ms = fsync_delay_ms
@@ -102,7 +104,7 @@ class SimulatedStorage:
 
     def _need_closed(self, node: Node | None, path: str) -> None:
         """Refuse to remove, rename or replace an open file, or a directory with one below it."""
-        if any(inode.handles for inode in _inodes(node)):
+        if self.has_windows_rules and any(inode.handles for inode in _inodes(node)):
             self.occurred[STILL_OPEN] += 1
             raise PermissionError(errno.EACCES, STILL_OPEN, path)
         if self._held.intersection(_inodes(node)):
@@ -211,7 +213,7 @@ class SimulatedStorage:
             raise FileNotFoundError(errno.ENOENT, "no such file", source)
         if directory is not target_directory:
             raise OSError(errno.EXDEV, "the simulated disk renames within one directory", source)
-        if isinstance(replaced := directory.entries.get(target_name), Directory):
+        if isinstance(replaced := directory.entries.get(target_name), Directory) and self.has_windows_rules:
             raise PermissionError(errno.EACCES, "a rename cannot replace a directory", target)
         self._need_closed(node, source)
         self._need_closed(replaced, target)
