@@ -203,6 +203,8 @@ class Scenario:
                 raise InvariantBroken(f"{careless[0]} tried to remove, rename or replace a file, but {STILL_OPEN}")
         except InvariantBroken as error:
             raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
+        for host in self.hosts:
+            host.storage.has_windows_rules = False  # The caller may now damage the files of nodes that still run.
         partitions = self.oracle.partitions.values()
         occurrences = self.under_test.occurrences()
         if self.compacted is not None:
