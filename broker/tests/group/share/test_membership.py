@@ -188,6 +188,8 @@ def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
         assert starts(node) == [offset]
     assert epochs == sorted(set(epochs))
     assert (codes(node.ask(set_start_offset(-2)).responses[0].partitions), starts(node)) == (["NONE"], [-2])
+    node.ask(set_start_offset(-(2**63)))
+    assert node.ask(OFFSETS).groups[0].topics[0].partitions[0].lag == 2**63 - 1
 
 
 def test_repeated_and_empty_entries_of_admin_requests(node: Node) -> None:

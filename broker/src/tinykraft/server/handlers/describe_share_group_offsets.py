@@ -37,6 +37,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestCo
 from tinykraft.share.ports import UNSET, Outcomes, TopicPartition
 
 PartitionResponse = DescribeShareGroupOffsetsResponsePartition
+LAG_MAX = 2**63 - 1  # A start offset may be any negative number, and the lag must still fit its field.
 
 
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
@@ -162,7 +163,7 @@ class _Lookup:
             for end in topic.partitions:
                 response, finished = topics[topic.name][end.partition_index]
                 response.error_code = end.error_code
-                response.lag = UNSET if end.error_code else end.offset - finished
+                response.lag = UNSET if end.error_code else min(end.offset - finished, LAG_MAX)
         self._leaders_left -= 1
         if self._leaders_left == 0:
             self._done()
