@@ -29,12 +29,20 @@ REAL_WORLD = (
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py", "storage/system_calls.py", "network/windows_loop.py"),
     *("node/monitor.py", "node/metrics_page.py", "node/process.py", "server/metrics_listener.py"),
     *("network/tls.py", "server/connections/tls_listener.py"),
-    *("server/security/certificates.py", "server/security/principal_rules.py"),
+    *("server/security/certificates.py", "server/security/principal_rules.py", "sasl/oauthbearer.py"),
+)
+# The wire library's modules for clients on real sockets and files.
+REAL_CLIENTS = (
+    *("access_tokens", "blocking", "client_file", "connecting", "failover", "file_lock"),
+    *("offers", "process_exit", "rights", "security", "spelling"),
 )
 # Each source directory, and the path prefixes in it that are left out.
 SOURCES = (
     (ROOT / "broker/src", ("pytest_tinykraft", *(f"tinykraft/{name}" for name in REAL_WORLD))),
-    (ROOT / "libs/wire/src", ("tinykraft_wire/tls/",)),
+    (
+        ROOT / "libs/wire/src",
+        ("tinykraft_wire/tls/", "tinykraft_wire/macos.py", *(f"tinykraft_wire/client/{name}.py" for name in REAL_CLIENTS)),
+    ),
     (ROOT / "simulation/src", ("simulation/workers.py", "simulation/growing/commands.py")),
     (HERE / "src", ("playground/stand_ins/",)),
     # The stand-ins go to the top level, so that they are imported under the names of the libraries that they replace.

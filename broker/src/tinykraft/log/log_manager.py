@@ -15,10 +15,10 @@ import contextlib
 import errno
 import json
 import logging
+import os.path
 import posixpath
 import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from pathlib import PurePath
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
@@ -129,7 +129,7 @@ class LogManager:
         """Create the directory if needed, lock it, and read meta.properties. Raises DirectoryError if another process has it."""
         if not self._storage.exists(self.directory):
             self._storage.make_directory(self.directory)
-            self._storage.fsync_directory(str(PurePath(self.directory).parent))
+            self._storage.fsync_directory(os.path.dirname(os.path.normpath(self.directory)) or ".")
         try:
             self._lock = self._storage.lock(self._path(".lock"))
         except BlockingIOError as error:

@@ -6,8 +6,8 @@ records them in the metadata log, which then takes precedence (`raft.voter_histo
 
 import contextlib
 import logging
+import os.path
 import posixpath
-from pathlib import PurePath
 
 from tinykraft_wire.record.batch import CorruptBatch
 
@@ -97,7 +97,7 @@ def format_voter(storage: Storage, log_directory: str, cluster_id: str, node_id:
     write_initial_voters(storage, log_directory, voters)
     meta = MetaProperties(cluster_id, node_id, voters.voters[node_id].directory_id)
     storage.write_atomically(posixpath.join(log_directory, MetaProperties.FILE), meta.render())
-    storage.fsync_directory(str(PurePath(log_directory).parent))
+    storage.fsync_directory(os.path.dirname(os.path.normpath(log_directory)) or ".")
 
 
 def check_kraft_version(config: BrokerConfig, storage: Storage) -> None:
