@@ -69,7 +69,6 @@ class _Server(ThreadingTCPServer):
     """It does not extend `HTTPServer`, whose reverse lookup of its address can take 35 s on macOS."""
 
     allow_reuse_address = os.name != "nt"  # On Windows it would share a port that is in use.
-    daemon_threads = True
 
 
 class HealthServer:
@@ -78,6 +77,7 @@ class HealthServer:
     def __init__(self, host: str, port: int, check: Callable[[], Problems], warnings: Callable[[], Problems] = dict) -> None:
         handler = _handler(check, warnings)
         self._server = _Server((host, port), handler)
+        self._server.daemon_threads = True
         self._server.timeout = 0  # `handle_request` must not wait for a client that has already left
         self._stopping, self._stopped = socket.socketpair()  # closing the first makes the second readable, and ends `_serve`
         self._thread = threading.Thread(target=self._serve, name="health", daemon=True)
