@@ -6,7 +6,6 @@ from contextlib import nullcontext
 
 from tinykraft import __version__
 from tinykraft.cli.fast_imports import fast_imports
-from tinykraft.cli.streams import prepare_output
 
 # The commands with their modules (below `tinykraft`) and summaries, grouped and ordered as `--help` shows them.
 GROUPS = {
@@ -51,7 +50,10 @@ COMMANDS = {name: summary for commands in GROUPS.values() for name, (_, summary)
 
 def main(argv: list[str] | None = None) -> int:
     """Run a command and return its exit status. If standard output is a closed pipe, exit silently with status 1."""
-    prepare_output()
+    if sys.platform == "win32":
+        from tinykraft.cli.streams import prepare_output  # noqa: PLC0415 - other systems start without it
+
+        prepare_output()
     try:
         try:
             return _run(sys.argv[1:] if argv is None else argv)

@@ -20,7 +20,6 @@ from tinykraft.clock.port import Timer
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.group import GroupType
 from tinykraft.group.records import group_record
-from tinykraft.metadata.quota_order import DEFAULT_MAP_SIZE, in_map_order, string_hash
 
 CONSUMER_PROTOCOL = "consumer"
 Reply = Callable[[Any], None]
@@ -147,6 +146,8 @@ class ClassicGroup:
 
     def select_protocol(self) -> str:
         """Return the common protocol that most members prefer. Ties end as in Kafka."""
+        from tinykraft.metadata.quota_order import DEFAULT_MAP_SIZE, in_map_order, string_hash  # noqa: PLC0415 - not at the start
+
         common = self._common_protocols()
         assert common, f"the members of group {self.group_id} have no protocol in common"
         votes = dict.fromkeys(common, 0)
