@@ -29,9 +29,3 @@ def test_launcher_in_git_bash_and_its_like(system: str, tmp_path: Path) -> None:
     environment = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     done = subprocess.run([ROOT / "board", "--version"], env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (1, "", f"{ADVICE}\n")
-
-
-@pytest.mark.skipif(not WINDOWS, reason="it needs cmd.exe")
-def test_launcher_in_cmd() -> None:
-    done = subprocess.run(r".\board up", shell=True, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    assert (done.returncode, done.stdout, done.stderr) == (1, "", f"{ADVICE}\n")

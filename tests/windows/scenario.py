@@ -3,6 +3,7 @@
 import contextlib
 import os
 import socket
+import subprocess
 import sys
 import tempfile
 import threading
@@ -96,3 +97,9 @@ def test_a_broker_in_a_thread_leaves_no_directory(tmp_path, monkeypatch):
         assert values_of(broker, "con.events") == [b"value"]
         assert len(list(tmp_path.iterdir())) == 1
     assert list(tmp_path.iterdir()) == []
+
+
+def test_board_up_says_what_to_use_instead():
+    done = subprocess.run(r".\board up", shell=True, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+    advice = "board: the board does not run on Windows itself; use Docker Compose (docker compose up) or WSL 2\n"
+    assert (done.returncode, done.stdout, done.stderr) == (1, "", advice)
