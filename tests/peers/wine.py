@@ -17,6 +17,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+STARTUP = Path(__file__).with_name("wine_startup.py")
 VERSION = os.environ.get("BOARD_WINDOWS_PYTHON", "3.13")
 # pip evaluates markers for the system on which it runs, so the packages that only Windows needs are named too.
 WHEELS = (
@@ -25,11 +26,6 @@ WHEELS = (
     *("hypothesis", "psutil", "pytest", "pytest-timeout", "requests"),
 )
 NEEDED = {"wine": "Debian: wine and wine64", "ld": "Debian: binutils", "micromamba": "see mamba.readthedocs.io"}
-# Debian 12's Wine 8 lacks CopyFile2, and parts of WMI. Where those are absent, shutil and platform use older calls.
-WITHOUT_MISSING_CALLS = """import _winapi, sys
-_winapi.__dict__.pop("CopyFile2", None)
-sys.modules["_wmi"] = None
-"""
 INSTALL_TIMEOUT_S = 600
 # How long Wine's server outlives its last program. It then ends by itself.
 SERVER_LINGERS_S = 20
@@ -54,7 +50,9 @@ class WindowsPython:
                 raise WineMissing(f"the program {program} is not installed ({advice})")
         cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "board" / "wine"
         self._base = cache / f"python-{VERSION}"
-        pins = hashlib.sha256((ROOT / "constraints.txt").read_bytes() + repr(WHEELS).encode()).hexdigest()[:12]
+        pins = hashlib.sha256((ROOT / "constraints.txt").read_bytes() + STARTUP.read_bytes() + repr(WHEELS).encode()).hexdigest()[
+            :12
+        ]
         self._venv = cache / f"venv-{VERSION}-{pins}"
         self.command = ["wine", str(self._venv / "Scripts" / "python.exe")]
         sources = [*ROOT.glob("*/src"), *ROOT.glob("libs/*/src")]
@@ -92,11 +90,11 @@ class WindowsPython:
         if not (self._base / "python.exe").exists():
             create = ["micromamba", "create", "-qy", "-p", self._base, "--platform", "win-64", "-c", "conda-forge"]
             self._must(*create, f"python={VERSION}", CONDA_OVERRIDE_WIN="10")
-        (self._base / "Lib" / "sitecustomize.py").write_text(WITHOUT_MISSING_CALLS)
-        # Wine 8 also lacks ProcessPrng, which wheels that are built with Rust need.
+        # Wine 8 lacks ProcessPrng, which wheels that are built with Rust need.
         exports = self._base / "bcryptprimitives.def"
         exports.write_text("EXPORTS ProcessPrng = advapi32.SystemFunction036\n")  # That is the name of RtlGenRandom.
         self._must("ld", "-mi386pep", "--shared", "--entry=0", exports, "-o", exports.with_suffix(".dll"))
+        shutil.copy(STARTUP, self._base / "Lib" / "sitecustomize.py")
         self._start_wine()
         self._must("wine", "winecfg", "-v", "win10")
         self._must("wine", self._base / "python.exe", "-m", "venv", "--clear", "--without-pip", windows_path(self._venv))
