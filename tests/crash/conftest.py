@@ -16,6 +16,8 @@ def has_dump_log(request: pytest.FixtureRequest) -> bool:
 def pytest_configure(config: pytest.Config) -> None:
     # kafka-python leaves sockets whose connection was refused to the garbage collector, here and at the end of the session.
     config.addinivalue_line("filterwarnings", r"ignore:unclosed <socket\.socket .*laddr=\('0\.0\.0\.0':ResourceWarning")
+    if sys.platform == "win32":  # There such a socket has a local address, and aiokafka leaves them too.
+        config.addinivalue_line("filterwarnings", r"ignore:unclosed <socket\.socket:ResourceWarning")
 
 
 def pytest_sessionfinish() -> None:
