@@ -22,7 +22,7 @@ VERSION = os.environ.get("BOARD_WINDOWS_PYTHON", "3.13")
 # pip evaluates markers for the system on which it runs, so the packages that only Windows needs are named too.
 WHEELS = (
     *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "prometheus-client", "redis", "tzdata", "colorama"),
-    *("aiokafka", "confluent-kafka", "kafka-python", "kio", "lz4", "python-snappy", "zstandard"),
+    *("aiokafka", "confluent-kafka[avro]", "kafka-python", "kio", "lz4", "python-snappy", "zstandard"),
     *("hypothesis", "psutil", "pytest", "pytest-timeout", "requests"),
 )
 NEEDED = {"wine": "Debian: wine and wine64", "ld": "Debian: binutils", "micromamba": "see mamba.readthedocs.io"}

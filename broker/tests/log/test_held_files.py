@@ -4,8 +4,9 @@ The broker must close its own files first, and survive those that another progra
 disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` has the fatal errors.
 """
 
+import ntpath
 from collections.abc import Callable, Iterator
-from pathlib import PureWindowsPath
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -245,7 +246,7 @@ def test_a_refused_checkpoint_is_written_by_the_next_flush_of_an_idle_broker(nod
 
 
 def test_a_log_directory_may_be_a_path_of_windows(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(log_manager, "PurePath", PureWindowsPath)
+    monkeypatch.setattr(log_manager, "os", SimpleNamespace(path=ntpath))
     node.storage.fsync_directory = fsync = Mock(wraps=node.storage.fsync_directory)
     logs = LogManager(node.storage, node.clock, r"C:\data\logs", node.failures.append)
     logs.claim()
