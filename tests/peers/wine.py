@@ -80,11 +80,11 @@ class WindowsPython:
                 (directory / "tinykraft-ports-0").unlink(missing_ok=True)
                 (directory / "tinykraft-ports-0").symlink_to(ports)
 
-    def _start_wine(self):
+    def _start_wine(self, first=("cmd", "/c", "exit")):
         """Start Wine's services without pipes. They keep the streams of the first program, whose output would never end."""
         quiet = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL, "env": self.environment}
         subprocess.run(["wineserver", f"-p{SERVER_LINGERS_S}"], **quiet, timeout=INSTALL_TIMEOUT_S, check=False)  # It may run.
-        subprocess.run(["wine", "cmd", "/c", "exit"], **quiet, timeout=INSTALL_TIMEOUT_S, check=True)
+        subprocess.run(["wine", *first], **quiet, timeout=INSTALL_TIMEOUT_S, check=True)
 
     def _install(self):
         if not (self._base / "python.exe").exists():
@@ -95,8 +95,7 @@ class WindowsPython:
         exports.write_text("EXPORTS ProcessPrng = advapi32.SystemFunction036\n")  # That is the name of RtlGenRandom.
         self._must("ld", "-mi386pep", "--shared", "--entry=0", exports, "-o", exports.with_suffix(".dll"))
         shutil.copy(STARTUP, self._base / "Lib" / "sitecustomize.py")
-        self._start_wine()
-        self._must("wine", "winecfg", "-v", "win10")
+        self._start_wine(("winecfg", "-v", "win10"))
         self._must("wine", self._base / "python.exe", "-m", "venv", "--clear", "--without-pip", windows_path(self._venv))
         packages = self._venv / "Lib" / "site-packages"
         for_windows = ["--platform=win_amd64", f"--python-version={VERSION}", "--only-binary=:all:", f"--target={packages}"]
