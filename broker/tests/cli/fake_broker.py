@@ -4,6 +4,7 @@ import contextlib
 import socket
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 
 Answer = Callable[[socket.socket], None]
 
@@ -27,7 +28,8 @@ def listening(answer: Answer) -> Iterator[str]:
     try:
         yield f"127.0.0.1:{server.getsockname()[1]}"
     finally:
-        server.shutdown(socket.SHUT_RDWR)
+        with suppress(OSError):  # Only Linux needs and allows this for a listener.
+            server.shutdown(socket.SHUT_RDWR)
         server.close()
         thread.join(10)
 

@@ -55,5 +55,7 @@ def test_a_plain_start_imports_nothing_slow_and_rarely_collects(tmp_path: Path) 
         collections, *modules = broker.stdout.read().split()
     assert first_line.startswith("ready ")
     assert SLOW_MODULES.intersection(modules) == set()
-    assert sum(name.startswith("tinykraft") for name in modules) <= OWN_MODULES_MAX
+    assert sum(name.startswith("tinykraft") for name in modules) <= OWN_MODULES_MAX + 3 * (
+        sys.platform == "win32"
+    )  # Streams, loop, sockets.
     assert int(collections) <= COLLECTIONS_MAX

@@ -35,4 +35,4 @@ def test_jks_store_is_reported_only_if_it_is_readable(run: Run, tmp_path: Path) 
     assert to_fix(run, tmp_path, store, "--back") == []
     store.write_bytes(b"\xfe\xed\xfe\xed")  # The magic number of a JKS file.
     (problem,) = to_fix(run, tmp_path, store, "--back")
-    assert f"keytool -importkeystore -srckeystore {store}" in problem
+    assert f"keytool -importkeystore -srckeystore {store.as_posix()}" in problem

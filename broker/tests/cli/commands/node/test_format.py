@@ -30,7 +30,7 @@ def file(tmp_path: Path) -> str:
 
 def test_an_empty_directory_is_formatted(file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["-t", CLUSTER, "-c", file]) == 0
-    assert capsys.readouterr().out == f"Formatting {tmp_path / 'data'} with cluster id {CLUSTER}.\n"
+    assert capsys.readouterr().out == f"Formatting {tmp_path.as_posix()}/data with cluster id {CLUSTER}.\n"
     meta = (tmp_path / "data" / "meta.properties").read_text()
     assert "version=1" in meta
     assert f"cluster.id={CLUSTER}" in meta
@@ -46,7 +46,7 @@ def test_a_formatted_directory_is_left_alone(file: str, tmp_path: Path, capsys: 
     main(["-t", CLUSTER, "-c", file])
     before = (tmp_path / "data" / "meta.properties").read_text()
     assert main(["-t", "BBBBBBBBBBBBBBBBBBBBBB", "-c", file]) == 1
-    assert str(tmp_path / "data") in capsys.readouterr().err
+    assert f"{tmp_path.as_posix()}/data" in capsys.readouterr().err
     assert main(["-t", "BBBBBBBBBBBBBBBBBBBBBB", "-c", file, "--ignore-formatted"]) == 0
     assert f"is already formatted for cluster {CLUSTER}" in capsys.readouterr().out
     assert (tmp_path / "data" / "meta.properties").read_text() == before

@@ -175,6 +175,7 @@ def test_failed_start_closes_the_metrics_listener(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has its own words for this error")
 def test_metrics_address_in_use_is_reported(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
