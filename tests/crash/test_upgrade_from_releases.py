@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 
 
 @pytest.mark.parametrize(
-    "release", ["97e3bcb6", "0c6841d5", "2446bea8", "b666e76e", "c7c52665", "7f84d1ba", "6741810c", "07838f83"]
+    "release", ["97e3bcb6", "0c6841d5", "2446bea8", "b666e76e", "c7c52665", "7f84d1ba", "6741810c", "07838f83", "dfb49c31"]
 )
 def test_a_cluster_of_two_releases_replicates_and_moves_replicas(release, tmp_path):
     earlier = unpack(release, tmp_path)

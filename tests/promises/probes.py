@@ -251,8 +251,8 @@ def python(own: bool) -> Entries:
         for path in Path(__file__).with_name("testdata").glob("names-*.json"):
             names += [name for name in json.loads(path.read_text())["libraries"] if name.startswith(packages)]
     for module_name in dict.fromkeys(names):
-        # The first needs a service, and the probe `service` has the commands.
-        if not re.search(r"^servicekit\.urls$|\.migrations|\.management|\.apps$|\._", module_name):
+        # The first needs a service, the second needs Windows, and the probe `service` has the commands.
+        if not re.search(r"^servicekit\.urls$|\.command\.windows$|\.migrations|\.management|\.apps$|\._", module_name):
             module = importlib.import_module(module_name)
             for name in (*(_defined(module) if own else dir(module)), *getattr(module, "__all__", ())):
                 if not name.startswith("_"):

@@ -38,6 +38,7 @@ RELEASES = (
     "7f84d1ba",
     "6741810c",
     "07838f83",
+    "dfb49c31",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
