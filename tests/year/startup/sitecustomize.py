@@ -176,7 +176,7 @@ PATCHES = {
 if os.environ.get("BOARD_YEAR_FSYNC_SECONDS"):
     slow_down_fsyncs(float(os.environ["BOARD_YEAR_FSYNC_SECONDS"]))
 if os.environ.get("BOARD_YEAR_PLANTED_BUG"):
-    PATCHES["board_web.personal.subscriptions"] = plant_digests_in_standard_time
+    PATCHES["board_web.mail.subscriptions"] = plant_digests_in_standard_time
 
 
 def exec_and_patch(loader, module, exec_module=SourceFileLoader.exec_module):

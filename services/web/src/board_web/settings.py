@@ -14,7 +14,6 @@ from pathlib import Path
 from servicekit.runtime import board_mode, environment
 from servicekit.settings import *
 
-from board_web import smtp
 from board_web.deployment import (
     control,
     is_published_on_loopback,
@@ -23,6 +22,7 @@ from board_web.deployment import (
     read_secret_key,
     replaying_urls,
 )
+from board_web.mail import smtp
 from board_web.uploads import locations
 
 SERVICE = "board_web"
@@ -38,6 +38,7 @@ INSTALLED_APPS = [
     "board_web.site",
     "board_web.moderation",
     "board_web.personal",
+    "board_web.mail",
     "board_web.staff",
     "board_web.notifications",
     "board_web.visits",
@@ -77,7 +78,11 @@ TEMPLATES = [
             "loaders": [("django.template.loaders.cached.Loader", ["board_web.ui.template_loader.Loader"])],
             "builtins": ["board_web.ui.reversing"],
             "libraries": {"i18n": "board_web.ui.translating"},
-            "context_processors": ["board_web.ui.context.page", "board_web.console.access.console"],
+            "context_processors": [
+                "board_web.ui.context.page",
+                "board_web.console.access.console",
+                "board_web.mail.context.mail",
+            ],
         },
     }
 ]

@@ -1,16 +1,16 @@
-"""The web service's Celery tasks. They take no arguments: a task's id identifies its database row (`personal.task_rows`)."""
+"""The web service's Celery tasks. They take no arguments: a task's id identifies its database row (`task_rows`)."""
 
 import uuid
 from typing import Any
 
 from celery import Task, shared_task
 
-from board_web.personal.approval_mail import APPROVALS
+from board_web.mail.approval_mail import APPROVALS
+from board_web.mail.notification_mail import BATCHES
+from board_web.mail.reset_mail import RESET_MAILS
+from board_web.mail.subscriptions import CONFIRMATIONS
 from board_web.personal.export_files import EXPORTS
-from board_web.personal.mail import RESET_MAILS
-from board_web.personal.notification_mail import BATCHES
-from board_web.personal.subscriptions import CONFIRMATIONS
-from board_web.personal.task_rows import Kind
+from board_web.task_rows import Kind
 
 
 @shared_task(bind=True, max_retries=None)

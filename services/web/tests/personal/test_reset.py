@@ -24,11 +24,12 @@ import pytest
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 from board_rules.decisions.models import Decision
-from board_web import smtp
-from board_web.accounts import limits, standing
+from board_web import task_rows
+from board_web.accounts import limits, resetting, standing
 from board_web.accounts.models import Revocation, User
-from board_web.personal import leaving, mail, mailer, resetting, retry_sweeper, task_rows
-from board_web.personal.models import ResetMail
+from board_web.mail import mailer, reset_mail, smtp
+from board_web.mail.models import ResetMail
+from board_web.personal import leaving, retry_sweeper
 from board_web.site.current import Current
 from board_web.site.models import Site
 from django.core.management import CommandError, call_command
@@ -351,7 +352,7 @@ def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(jo
     assert [pause is not None for pause in run_tasks()] == [False, True, True]
     mailbox.refusals.clear()
     leaving.account_delete(User.objects.get(name="leaver"), by=None)
-    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=longer_ago_than(mail.RETRY_TIMEOUT))
+    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=longer_ago_than(reset_mail.RETRY_TIMEOUT))
     assert run_tasks(again=True) == [None] * 3 and mailbox.take() == []
     retry_sweeper.RetrySweeper().sweep()
     assert not ResetMail.objects.exists()
@@ -379,13 +380,13 @@ def test_a_program_without_a_worker_can_wait_for_its_mails(join: Join, mailbox: 
     give_address(join("minji"), "minji@example.org")
     request_reset("minji")
     # Send the pending mail without `run_tasks()`. Running the task afterwards, in `take()`, sends no second copy.
-    mail.sender.waiting.join()
+    reset_mail.sender.waiting.join()
     assert len(mailbox.received) == 1 and len(mailbox.take()) == 1
 
 
 @pytest.mark.usefixtures("guest")
 def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(mail, "WAITING_MAX", 2)
+    monkeypatch.setattr(reset_mail, "WAITING_MAX", 2)
     assert {request_reset("nobody").location for _ in range(3)} == {"/forgot/sent"}
     assert len(run_tasks()) == 2
 

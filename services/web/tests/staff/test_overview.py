@@ -15,9 +15,9 @@ from types import SimpleNamespace
 
 import pytest
 from board_services import BoardServices
-from board_web import smtp
 from board_web.accounts import admission
 from board_web.accounts.models import User
+from board_web.mail import smtp
 from board_web.moderation import reports
 from board_web.site.current import current
 from django.apps import apps

@@ -25,9 +25,9 @@ from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.clients import http
 from board_web.console.snapshots import Snapshot
+from board_web.mail.models import ResetMail
 from board_web.moderation.models import Kind
 from board_web.moderation.reports import report
-from board_web.personal.models import ResetMail
 from board_web.staff import health_parts
 from django.utils import timezone
 from page_visitor import Visitor

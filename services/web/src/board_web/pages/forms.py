@@ -11,10 +11,10 @@ from django import forms
 from django.utils.translation import gettext_lazy as _
 from servicekit.rest.problems import BadInput
 
-from board_web import smtp
 from board_web.accounts import services
 from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
+from board_web.mail import smtp
 from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 

@@ -1,1 +1,1 @@
-"""A user's own data and mail: password resets, notification mail, the data export, and deleting the account."""
+"""A user's own data: password resets, the e-mail address, the data export, and deleting the account."""

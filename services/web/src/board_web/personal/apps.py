@@ -11,17 +11,17 @@ class PersonalConfig(AppConfig):
     worker_components = (  # Factories of the jobs that the background worker runs.
         "board_web.personal.account_eraser.make_account_eraser",
         "board_web.personal.retry_sweeper.make_retry_sweeper",
-        "board_web.personal.mail_collector.make_mail_collector",
+        "board_web.mail.mail_collector.make_mail_collector",
         "servicekit.outbox.idling.make_listener",  # Lets the polling jobs of all apps sleep while there is no work.
         "servicekit.outbox.task_runner.make_task_runner",
     )
     after_purge = ("board_web.personal.export_files.erase",)  # Called when deleted texts are erased from disk.
     after_lost_tasks = ("board_web.personal.retry_sweeper.renew_all",)  # Called if the task queue may have lost tasks.
-    after_restore = ("board_web.personal.subscriptions.skip_restored_mail",)  # Called after a backup is restored.
+    after_restore = ("board_web.mail.subscriptions.skip_restored_mail",)  # Called after a backup is restored.
 
     def ready(self) -> None:
         from board_web.accounts import standing  # noqa: PLC0415 - it needs the models
-        from board_web.personal import approval_mail  # noqa: PLC0415
+        from board_web.mail import approval_mail  # noqa: PLC0415
 
         standing.applied.connect(approval_mail.note_language)
         standing.approved.connect(approval_mail.begin)

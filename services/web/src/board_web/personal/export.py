@@ -27,8 +27,8 @@ from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
+from board_web.mail.subscriptions import subscription_of
 from board_web.moderation.models import Block, Report
-from board_web.personal.subscriptions import subscription_of
 from board_web.pictures.models import Picture
 from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit

@@ -17,9 +17,10 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.erasing.batches import written_before
 
+from board_web import task_rows
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import export, task_rows
+from board_web.personal import export
 from board_web.personal.models import Export
 from board_web.uploads.operations import hidden, listed
 from board_web.visits.recording import visits

@@ -11,13 +11,13 @@ from servicekit.outbox import tasks
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
 
+from board_web.mail.approval_mail import APPROVALS
+from board_web.mail.models import MailBatch, MailItem, ResetMail
+from board_web.mail.notification_mail import AGE_MAX, BATCHES
+from board_web.mail.reset_mail import RESET_MAILS
+from board_web.mail.subscriptions import CONFIRMATIONS
 from board_web.personal import export_files
-from board_web.personal.approval_mail import APPROVALS
 from board_web.personal.export_files import EXPORTS
-from board_web.personal.mail import RESET_MAILS
-from board_web.personal.models import MailBatch, MailItem, ResetMail
-from board_web.personal.notification_mail import AGE_MAX, BATCHES
-from board_web.personal.subscriptions import CONFIRMATIONS
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 60.0

@@ -6,8 +6,9 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
+from board_web.mail import views as mail
 from board_web.personal import api
-from board_web.personal.views import data, exports, mail, mail_server, passwords
+from board_web.personal.views import data, exports, passwords
 
 app_name = "personal"
 urlpatterns = [
@@ -17,7 +18,7 @@ urlpatterns = [
     path("reset/done", declare(Rule.OPEN, passwords.done), name="reset-done"),
     path("reset/ended", declare(Rule.OPEN, passwords.ended), name="reset-ended"),
     path("mod/reset/<str:name>", declare(Rule.STAFF, passwords.hand_out), name="reset-link"),
-    path("mod/mail", declare(Rule.STAFF, mail_server.change), name="mail-server"),
+    path("mod/mail", declare(Rule.STAFF, mail.change), name="mail-server"),
     path("settings/email", declare(Rule.OWN, data.change_email), name="change-email"),
     path("settings/mail", declare(Rule.OWN, mail.choose), name="mail"),
     path("mail/confirm", declare(Rule.OPEN, mail.confirm), name="confirm"),

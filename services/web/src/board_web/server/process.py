@@ -27,6 +27,7 @@ from board_web.live.feed import Feed
 from board_web.live.pages import Pages
 from board_web.live.presence import Presence
 from board_web.live.stream import Streams
+from board_web.mail import smtp
 from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
 from board_web.server.protocol import BoundedHeadProtocol
@@ -38,6 +39,7 @@ CONNECTIONS_MAX = 800
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
 # Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
 PAGE_THREADS = 8
+LOADERS = (smtp.load, admission.mode)  # They fill the caches of the mail server and of who may sign up.
 BACKLOG = 512
 GONE_MS = 60_000  # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 STOP_TIMEOUT_SECONDS = 6
@@ -106,7 +108,7 @@ def serve(host: str, port: int) -> None:
         # DRF's static files are for its browsable API, which is turned off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
-        current.follow(admission.mode)  # Loads the site's settings and who may sign up, and reloads them periodically.
+        current.follow(*LOADERS)  # Loads the site's settings, and reloads them periodically.
         pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(

@@ -11,7 +11,6 @@ from django.db import Error, connection
 from django.db.models import Value
 from django.db.models.functions import Concat
 
-from board_web import smtp
 from board_web.site.models import ONLY_ID, Site, Step
 
 log = logging.getLogger(__name__)
@@ -52,12 +51,12 @@ class Current:
         self.load()
 
     def follow(self, *loaders: Callable[[], object]) -> None:
-        """Reload the site's and the SMTP settings now and periodically. While the database is down, the last values stay.
+        """Reload the site's settings now and periodically. While the database is down, the last values stay.
 
         `loaders` refresh the caches of other apps at the same times.
         """
         try:
-            for load in (self.load, smtp.load, *loaders):
+            for load in (self.load, *loaders):
                 load()
             pause = RELOAD_SECONDS
         except Error as error:

@@ -5,8 +5,8 @@ from typing import NamedTuple
 from django.urls import reverse
 from django.utils.translation import gettext as _
 
-from board_web import smtp
 from board_web.accounts import admission
+from board_web.mail import smtp
 from board_web.site.models import Site, Step
 
 

@@ -10,10 +10,9 @@ from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
 from django.views.decorators.http import require_safe
 
-from board_web import smtp
 from board_web.accounts.models import User
+from board_web.mail import mail_status, smtp
 from board_web.moderation import reports
-from board_web.personal import mail_status
 from board_web.staff import health_notes, health_parts
 from board_web.staff.health_findings import Finding, State
 from board_web.ui.signed_in import for_staff

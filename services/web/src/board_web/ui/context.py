@@ -6,7 +6,6 @@ from django.conf import settings
 from django.http import HttpRequest
 from django.utils.translation import get_language
 
-from board_web import smtp
 from board_web.clients.board import boards
 from board_web.live.badges import badges
 from board_web.live.parts import PARTS_ALONE
@@ -39,7 +38,6 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "section": request.path.split("/")[1],
         "language": get_language(),
         "languages": settings.LANGUAGES,
-        "sends_mail": smtp.is_configured(),
         "in_compose": bool(settings.COMPOSE_BROKERS),  # Whether the board runs under Docker Compose.
         "chosen": choices_of(request),
         # Where the visitor returns to after choosing a language or logging in. Some paths accept only POST.

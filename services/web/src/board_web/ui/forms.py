@@ -12,7 +12,7 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import services
 from board_web.accounts.limits import TooMany
-from board_web.accounts.models import EMAIL_MAX
+from board_web.accounts.models import EMAIL_MAX, User
 from board_web.clients.http import Refused
 from board_web.markup.direction import one_line
 
@@ -172,6 +172,29 @@ class LogInForm(Form):
         max_length=services.PASSWORD_MAX,
         widget=forms.PasswordInput({"autocomplete": "current-password"}),
     )
+
+
+class ConfirmForm(Form):
+    """Asks for the password again, for actions that somebody who finds a logged-in browser must not be able to take."""
+
+    password = forms.CharField(
+        label=_("Your password"),
+        strip=False,
+        max_length=services.PASSWORD_MAX,
+        widget=forms.PasswordInput({"autocomplete": "current-password"}),
+    )
+
+    def is_confirmed_by(self, user: User, address: str) -> bool:  # `address` is the client's IP, for the rate limit.
+        """Return whether the form is valid and has this user's password. If not, the form has the error."""
+        if not self.is_valid():
+            return False
+        try:
+            services.confirm_password(user, password=self.cleaned_data["password"], address=address)
+        except services.WrongPassword:
+            self.add_error("password", gettext("The current password is incorrect."))
+        except TooMany as error:
+            self.add_too_many(error)
+        return not self.errors
 
 
 class ReasonForm(Form):

@@ -14,10 +14,12 @@ from servicekit.rest.problems import NotFound, Unavailable
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.personal import export, leaving, subscriptions
-from board_web.personal.forms import ConfirmForm, DeleteForForm, EmailForm
-from board_web.personal.views.notices import notice
+from board_web.mail import subscriptions
+from board_web.personal import export, leaving
+from board_web.personal.forms import DeleteForForm, EmailForm
 from board_web.ui.errors import nobody
+from board_web.ui.forms import ConfirmForm
+from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, signed_in
 

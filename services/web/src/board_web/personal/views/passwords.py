@@ -12,14 +12,13 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
 
-from board_web import smtp
-from board_web.accounts import limits
+from board_web.accounts import limits, resetting
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.personal import mail, resetting
+from board_web.mail import reset_mail, smtp
 from board_web.personal.forms import ForgotForm, ResetForm
-from board_web.personal.views.notices import notice
 from board_web.ui.errors import nobody
+from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, user_of
 
@@ -36,7 +35,7 @@ def forgot(request: HttpRequest) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
-            mail.sender.add(mail.Wish(form.cleaned_data["name_or_email"], get_language()))  # Enqueues the mail.
+            reset_mail.sender.add(reset_mail.Wish(form.cleaned_data["name_or_email"], get_language()))  # Enqueues the mail.
             return see_other(reverse("personal:forgot-sent"))
     return form_page(request, "personal/forgot.html", form, here=reverse("pages:home"))
 

@@ -4,8 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from board_web.accounts import selectors
-from board_web.personal import resetting
+from board_web.accounts import resetting, selectors
 
 
 class Command(BaseCommand):

@@ -16,13 +16,13 @@ from django.utils.translation import gettext as _
 from servicekit.outbox import lease
 from servicekit.outbox.publishing import unit_of_work
 
-from board_web import deployment
-from board_web.accounts import limits
+from board_web import deployment, task_rows
+from board_web.accounts import limits, resetting
 from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
-from board_web.personal import mailer, resetting, task_rows
-from board_web.personal.mail_html import Link
-from board_web.personal.models import ResetMail
+from board_web.mail import mailer
+from board_web.mail.mail_html import Link
+from board_web.mail.models import ResetMail
 
 log = logging.getLogger(__name__)
 WAITING_MAX = 1000  # The most unsent requests; further ones are dropped.

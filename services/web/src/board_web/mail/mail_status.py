@@ -1,6 +1,6 @@
 """Reports why outgoing mail is stuck, for `./board status` and the staff's health page."""
 
-from board_web.personal.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail
+from board_web.mail.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail
 
 
 def problem() -> str | None:

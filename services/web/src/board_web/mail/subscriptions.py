@@ -3,6 +3,7 @@
 import secrets
 from datetime import datetime, timedelta
 
+from django.conf import settings
 from django.core import signing
 from django.db import connection
 from django.urls import reverse
@@ -11,12 +12,13 @@ from django.utils.translation import gettext as _
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.fields import parse_id
 
-from board_web import deployment, smtp
+from board_web import deployment, task_rows
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import mailer, task_rows
-from board_web.personal.mail_html import Link
-from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
+from board_web.accounts.signals import address_confirmed
+from board_web.mail import mailer, smtp
+from board_web.mail.mail_html import Link
+from board_web.mail.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
 
 # The texts of pages and mails repeat these two values, and must change with them.
 DIGEST_HOUR = 8  # The hour at which daily digests are sent.
@@ -109,8 +111,14 @@ def owner_of_confirmation(key: str) -> User | None:
 
 
 def confirm(user: User) -> None:
+    """Record that `user.email` is the user's own. A member without a subscription gets one that sends nothing."""
+    if not user.email:
+        return
     with unit_of_work():
+        if subscription_of(user) is None:
+            choose(user, frequency=Frequency.NEVER, language=translation.get_language() or settings.LANGUAGE_CODE)
         Subscription.objects.filter(user=user).exclude(confirmed_email=user.email).update(confirmed_email=user.email, since=now())
+        address_confirmed.send(User, user=user)
 
 
 def skip_restored_mail() -> None:

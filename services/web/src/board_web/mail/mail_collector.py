@@ -11,13 +11,12 @@ from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
 
-from board_web import smtp
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
+from board_web.mail import mail_status, smtp, subscriptions
+from board_web.mail.models import Frequency, MailItem, Subscription
+from board_web.mail.notification_mail import AGE_MAX, begin_batch
 from board_web.notifications import service
-from board_web.personal import mail_status, subscriptions
-from board_web.personal.models import Frequency, MailItem, Subscription
-from board_web.personal.notification_mail import AGE_MAX, begin_batch
 
 INTERVAL_SECONDS = 2.0
 

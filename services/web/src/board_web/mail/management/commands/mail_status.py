@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from board_web.personal import mail_status
+from board_web.mail import mail_status
 
 
 class Command(BaseCommand):

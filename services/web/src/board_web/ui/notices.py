@@ -11,4 +11,4 @@ def notice(request: HttpRequest, title: str, text: str, onward: tuple[str, str],
     """Render the page. `onward` is the link's URL and label. `here`, where a log-in from this page leads, is the home page."""
     link_url, link_text = onward
     context = {"title": title, "text": text, "link_url": link_url, "link_text": link_text, "here": reverse("pages:home")}
-    return render(request, "personal/notice.html", context, status=status)
+    return render(request, "pages/notice.html", context, status=status)

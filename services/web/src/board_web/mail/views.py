@@ -1,4 +1,4 @@
-"""Views for notification mail: choosing its frequency, confirming the address, and unsubscribing.
+"""Views for mail: choosing its frequency, confirming the address, unsubscribing, and setting the server.
 
 The links in mails need no log-in. A GET changes nothing, because mail programs open links to scan them.
 """
@@ -6,23 +6,40 @@ The links in mails need no log-in. A GET changes nothing, because mail programs 
 import re
 from http import HTTPStatus
 
+from django import forms
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
-from django.utils.translation import get_language
+from django.utils.translation import get_language, gettext_lazy
 from django.utils.translation import gettext as _
 from django.views.decorators.cache import never_cache
 from django.views.decorators.csrf import csrf_exempt
+from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import subscriptions
-from board_web.personal.forms import SubscriptionForm
-from board_web.personal.models import Frequency, Subscription
-from board_web.personal.views.notices import notice
+from board_web.mail import subscriptions
+from board_web.mail.models import Frequency, Subscription
+from board_web.mail.server_form import ServerForm
+from board_web.ui.forms import Form
+from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
-from board_web.ui.signed_in import signed_in
+from board_web.ui.signed_in import for_staff, signed_in
+
+
+class SubscriptionForm(Form):
+    frequency = forms.ChoiceField(
+        label=gettext_lazy("Send e-mail"),
+        choices=[
+            (Frequency.AT_ONCE, gettext_lazy("At once")),
+            (Frequency.DAILY, gettext_lazy("Once a day, at 8:00")),
+            (Frequency.NEVER, gettext_lazy("Never")),
+        ],
+        help_text=gettext_lazy("What you have already read on the board is not sent."),
+    )
+    language = forms.ChoiceField(label=gettext_lazy("Language"), choices=settings.LANGUAGES)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -38,7 +55,7 @@ def choose(request: HttpRequest, user: User) -> HttpResponse:
             form.add_too_many(error)
         else:
             return see_other(f"{request.path}?{'sent' if is_sent else 'saved'}=1")
-    return form_page(request, "personal/mail.html", form, is_confirmed=current.is_confirmed)
+    return form_page(request, "mail/mail.html", form, is_confirmed=current.is_confirmed)
 
 
 @never_cache
@@ -48,7 +65,7 @@ def confirm(request: HttpRequest) -> HttpResponse:
     if person is None:
         return _ended(request)
     if request.method != "POST":
-        return render(request, "personal/confirm.html", {"person": person})
+        return render(request, "mail/confirm.html", {"person": person})
     subscriptions.confirm(person)
     return _result(request, _("Your e-mail address is confirmed."))
 
@@ -62,9 +79,21 @@ def unsubscribe(request: HttpRequest) -> HttpResponse:
     if subscription is None:
         return _ended(request)
     if request.method != "POST":
-        return render(request, "personal/unsubscribe.html")
+        return render(request, "mail/unsubscribe.html")
     subscriptions.choose(subscription.user, frequency=Frequency.NEVER, language=subscription.language)
     return _result(request, _("You get no more notifications by e-mail."))
+
+
+@sensitive_post_parameters("password", "password_of_server")
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def change(request: HttpRequest, user: User) -> HttpResponse:
+    """Let staff set, test or turn off the SMTP server. The form is also a section of the page with all settings."""
+    form = ServerForm(request.POST if request.method == "POST" else None, user)
+    if form.apply(user, request.META["REMOTE_ADDR"]):  # Sends a test message and stores the server, or turns mail off.
+        return see_other(f"{request.path}?{'off' if form.turns_off else 'sent'}=1")
+    return form_page(request, "mail/mail_server.html", form)
 
 
 def _key(request: HttpRequest) -> str:

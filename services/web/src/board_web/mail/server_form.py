@@ -14,12 +14,12 @@ from django.utils.encoding import punycode
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from board_web import deployment, smtp
+from board_web import deployment
 from board_web.accounts import limits
 from board_web.accounts.models import EMAIL_MAX, User
-from board_web.personal import mailer, smtp_replies
-from board_web.personal.forms import ConfirmForm
-from board_web.personal.mail_html import Link
+from board_web.mail import mailer, smtp, smtp_replies
+from board_web.mail.mail_html import Link
+from board_web.ui.forms import ConfirmForm
 
 log = logging.getLogger(__name__)
 TESTS_MAX = 20  # The limit on test mails per hour, for the whole board.

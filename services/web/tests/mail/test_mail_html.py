@@ -9,7 +9,7 @@ import re
 from pathlib import Path
 
 import board_web
-from board_web.personal import mail_html
+from board_web.mail import mail_html
 from board_web.site.models import Accent
 
 TOKENS = (Path(board_web.__file__).parent / "pages/static/styles/_tokens.css").read_text("utf-8")

@@ -11,16 +11,29 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
-from django.db import DatabaseError, InterfaceError
+from django.db import DatabaseError, InterfaceError, models
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
 
-from board_web.personal.models import TaskRow
-
 log = logging.getLogger(__name__)
 # The pause before a retry is a quarter of the time since the request, within these bounds: an exponential back-off.
 PAUSE_MIN, PAUSE_MAX = timedelta(seconds=2), timedelta(minutes=10)
+
+
+class TaskRow(models.Model):
+    """The base of rows that are saved with a task, so that a lost task can be enqueued again (`Kind`)."""
+
+    task_id = models.UUIDField(unique=True)
+    created_at = models.DateTimeField()
+    due_at = models.DateTimeField(null=True)  # When the task should run next; null when it has ended.
+    # Why the last attempt failed, if it is a problem that the operator has to fix (`TryAgain`).
+    failure = models.TextField(null=True)
+
+    class Meta:
+        abstract = True
+
+
 E = TypeVar("E", bound=TaskRow)
 
 

@@ -81,4 +81,4 @@ def render(site: Site, reader: str, heading: str, paragraphs: list[str], **parts
         "accent": ACCENTS.get(site.accent, ACCENTS[Accent.INDIGO]),
         "language": get_language(),
     }
-    return render_to_string("personal/mails/layout.html", branding | {"heading": heading, "paragraphs": paragraphs} | parts)
+    return render_to_string("mail/mails/layout.html", branding | {"heading": heading, "paragraphs": paragraphs} | parts)

@@ -4,11 +4,11 @@ from typing import Any
 
 from django import template
 
-from board_web.personal.server_form import ServerForm
+from board_web.mail.server_form import ServerForm
 
 register = template.Library()
 
 
-@register.inclusion_tag("personal/_mail_server.html", takes_context=True)
+@register.inclusion_tag("mail/_mail_server.html", takes_context=True)
 def mail_server_form(context: template.Context) -> dict[str, Any]:
     return {"form": ServerForm(None, context["user"])}

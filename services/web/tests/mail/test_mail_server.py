@@ -23,12 +23,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_web import smtp
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import mailer, server_form, smtp_replies, subscriptions
-from board_web.personal.mail_collector import make_mail_collector
+from board_web.mail import mailer, server_form, smtp, smtp_replies, subscriptions
+from board_web.mail.mail_collector import make_mail_collector
 from board_web.personal.models import MailServer as StoredServer
+from board_web.server import process
 from board_web.site.current import current
 from board_web.staff import system
 from django.db import connection
@@ -112,7 +112,7 @@ def test_web_process_loads_the_saved_server_at_start(chair, monkeypatch):
     monkeypatch.setattr(smtp, "_has_stored", False)
     monkeypatch.setattr("board_web.site.current.threading.Timer.start", lambda timer: None)
     # The web process calls this at its start. The patch keeps it from scheduling the next reload.
-    current.follow()
+    current.follow(*process.LOADERS)
     assert smtp.is_configured()
 
 

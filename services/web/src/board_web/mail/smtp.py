@@ -1,7 +1,7 @@
 """The SMTP settings: those in BOARD_SMTP_URL and BOARD_MAIL_FROM, or else those that staff have stored (ADR 0123).
 
 Stored settings are *paused* (not used) in any deployment but the one that saved them, so that a copy does not mail members.
-Error messages never contain the password. This module is outside the `personal` app because `settings.py` imports it.
+Error messages never contain the password. `settings.py` imports this module, so it imports its model late.
 """
 
 import base64
@@ -23,7 +23,7 @@ from board_web.deployment import absolute, is_loopback
 if TYPE_CHECKING:
     from django.db.models import Manager
 
-    from board_web.personal.models import MailServer
+    from board_web.mail.models import MailServer
 
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
@@ -136,7 +136,7 @@ def forget() -> None:
 
 
 def _rows() -> "Manager[MailServer]":
-    from board_web.personal.models import MailServer  # noqa: PLC0415 - settings are loaded before apps
+    from board_web.mail.models import MailServer  # noqa: PLC0415 - settings are loaded before apps
 
     return MailServer.objects
 

@@ -8,7 +8,7 @@ import base64
 import smtplib
 
 import pytest
-from board_web.personal import smtp_replies
+from board_web.mail import smtp_replies
 
 
 def refusal(command: str, reply: str) -> Exception:

@@ -7,11 +7,11 @@ from django.utils import translation
 from django.utils.translation import gettext as _
 from servicekit.outbox.publishing import unit_of_work
 
-from board_web import deployment, smtp
+from board_web import deployment, task_rows
 from board_web.accounts.models import User
-from board_web.personal import mailer, subscriptions, task_rows
-from board_web.personal.mail_html import Link
-from board_web.personal.models import ApprovalMail, Frequency
+from board_web.mail import mailer, smtp, subscriptions
+from board_web.mail.mail_html import Link
+from board_web.mail.models import ApprovalMail, Frequency
 
 RETRY_TIMEOUT = timedelta(days=3)
 

@@ -21,15 +21,17 @@ from email.header import decode_header, make_header
 from typing import Any
 
 import pytest
-from board_web import smtp
+from board_web import task_rows
 from board_web.accounts import admission, standing
 from board_web.accounts.models import User
+from board_web.accounts.signals import address_confirmed
 from board_web.clients import board
+from board_web.mail import notification_mail, smtp, subscriptions
+from board_web.mail.mail_collector import make_mail_collector
+from board_web.mail.models import MailItem, Subscription
 from board_web.notifications import service
 from board_web.notifications.staff import make_staff_sync
-from board_web.personal import leaving, notification_mail, subscriptions, task_rows
-from board_web.personal.mail_collector import make_mail_collector
-from board_web.personal.models import MailItem, Subscription
+from board_web.personal import leaving
 from board_web.personal.retry_sweeper import RetrySweeper
 from board_web.site.current import current
 from board_web.site.models import Site
@@ -432,3 +434,20 @@ def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeyp
     assert f"{html.escape(markup)} first" in digest and '<div dir="auto">שלום</div>' in digest and "second" in digest
     # The right-to-left name is wrapped in Unicode isolates, so that it cannot reorder the text around it.
     assert "\u2068مريم\u2069" in text_of(messages[0], "html")
+
+
+def test_confirming_creates_a_silent_subscription_and_tells_receivers_in_its_transaction(club: Club) -> None:
+    def fail(user: User, **_: object) -> None:
+        raise LookupError(user.email)
+
+    member = User.objects.get()
+    address_confirmed.connect(fail)
+    try:
+        with pytest.raises(LookupError, match="minji@"):
+            subscriptions.confirm(member)
+    finally:
+        address_confirmed.disconnect(fail)
+    assert not Subscription.objects.exists()
+    subscriptions.confirm(member)
+    club.notify("first")
+    assert Subscription.objects.get().is_confirmed and club.new_mail() == []

@@ -16,13 +16,14 @@ from django.utils import translation
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
 
+from board_web import task_rows
 from board_web.clients.http import Refused
+from board_web.mail import mailer
+from board_web.mail.models import Frequency, MailBatch, MailItem, Subscription
 from board_web.notifications import service
-from board_web.personal import mailer, task_rows
-from board_web.personal.models import Frequency, MailBatch, MailItem, Subscription
 
 if TYPE_CHECKING:
-    from board_web.personal.mail_text import Mail
+    from board_web.mail.mail_text import Mail
 
 log = logging.getLogger(__name__)
 # A task ends after this many mails or seconds, because servers limit the mails of one connection.
@@ -140,7 +141,7 @@ def _update_unsent(subscription: Subscription, causes: set[str], **fields: objec
 
 
 def _mails(subscription: Subscription, causes: set[str]) -> "list[Mail]":
-    from board_web.personal.mail_text import mails_for  # noqa: PLC0415 - a worker that sends no mail need not load the pages
+    from board_web.mail.mail_text import mails_for  # noqa: PLC0415 - a worker that sends no mail need not load the pages
 
     selection = service.selection(subscription.user, sorted(causes))
     if selection["delayed"]:  # The notification service's Kafka consumer lags.

@@ -19,13 +19,13 @@ from django.core.mail import DNS_NAME, EmailMessage, EmailMultiAlternatives
 from django.core.mail.backends.smtp import EmailBackend
 from django.utils.encoding import punycode
 
-from board_web import smtp
+from board_web import task_rows
 from board_web.accounts.models import User
+from board_web.mail import mail_html, smtp, smtp_replies
+from board_web.mail.smtp import URL_VARIABLE
+from board_web.mail.smtp_replies import PERMANENT
 from board_web.markup.direction import one_line
-from board_web.personal import mail_html, smtp_replies, task_rows
-from board_web.personal.smtp_replies import PERMANENT
 from board_web.site.current import current
-from board_web.smtp import URL_VARIABLE
 
 __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "message_id"]
 log = logging.getLogger(__name__)

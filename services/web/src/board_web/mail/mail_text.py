@@ -19,11 +19,11 @@ from board_web import deployment
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.schemas import Article, Notification, NotificationPage
+from board_web.mail import mailer
+from board_web.mail.mail_html import Entry, Link, Section
+from board_web.mail.models import Frequency, MailItem, Subscription
 from board_web.markup import direction, markdown
 from board_web.notifications.wording import address_of, headline
-from board_web.personal import mailer
-from board_web.personal.mail_html import Entry, Link, Section
-from board_web.personal.models import Frequency, MailItem, Subscription
 
 # The most characters of a text in a mail. Every comment fits, with the list markers that are added. A longer post is cut.
 TEXT_MAX = COMMENT_MAX + 1000

@@ -1,0 +1,6 @@
+"""Django signals about accounts that other packages send and receive."""
+
+from django.dispatch import Signal
+
+# Carries `user`, who has proved that `user.email` is theirs. It is sent in the transaction that stores this, and may repeat.
+address_confirmed = Signal()
