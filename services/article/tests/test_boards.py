@@ -12,7 +12,7 @@ from article.models import Board
 from service_suite import client_of
 
 pytestmark = pytest.mark.usefixtures("database")
-GIVEN = {"slug": "rust", "name_ko": "러스트", "name_en": "Rust"}
+GIVEN = {"slug": "rust", "name_ko": "러스트", "name_en": "Rust", "description": "Crates & <traits>"}
 NOTICES = "6"  # The id of the notice board.
 
 
@@ -33,7 +33,7 @@ def test_new_database_has_six_default_boards() -> None:
         {"id": "5", "slug": "show", "name_ko": "자랑", "name_en": "Showcase", "staff_only": False},
         {"id": NOTICES, "slug": "notice", "name_ko": "공지", "name_en": "Notices", "staff_only": True},
     ]
-    assert boards() == [board | {"listed": True, "reading": "everybody"} for board in expected]
+    assert boards() == [board | {"description": "", "listed": True, "reading": "everybody"} for board in expected]
 
 
 def test_staff_can_create_a_board_that_accepts_articles() -> None:
@@ -85,6 +85,7 @@ def test_members_cannot_create_boards() -> None:
         ({"slug": "a" * 51}, "slug", "max_length"),
         ({"name_ko": ""}, "name_ko", "blank"),
         ({"name_en": "a" * 51}, "name_en", "max_length"),
+        ({"description": "a" * 301}, "description", "max_length"),
     ],
 )
 def test_invalid_field_gets_a_400_that_names_it(change: dict[str, Any], field: str, code: str) -> None:
@@ -106,12 +107,16 @@ def patch(board_id: str, body: dict[str, Any], *, staff: bool = True) -> Any:
 
 def test_patch_changes_only_the_given_fields() -> None:
     before = boards()
-    change = {"name_ko": "산행", "staff_only": True, "listed": False}
+    change = {"name_ko": "산행", "description": "주말 산행", "staff_only": True, "listed": False}
     assert patch("3", change).json() == before[2] | change
     assert boards() == [*before[:2], before[2] | change, *before[3:]]
     assert patch("3", before[2] | change).json() == before[2] | change, "a board as it was read can be sent back"
     body = {"board_id": "3", "title": "t", "content": "c"}
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 403
+
+
+def test_an_empty_description_removes_it() -> None:
+    assert patch(post(GIVEN).json()["id"], {"description": ""}).json()["description"] == ""
 
 
 def test_staff_can_reorder_boards_and_a_new_board_comes_last() -> None:

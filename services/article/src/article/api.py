@@ -14,6 +14,7 @@ from board_rules.excerpts import excerpt
 from board_rules.posting import limits
 from board_rules.reading.policy import AUDIENCES
 from board_rules.reading.routes import scope_of
+from board_rules.text_limits import BOARD_DESCRIPTION_MAX
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -41,6 +42,7 @@ class BoardOutput(serializers.Serializer[Board]):
     slug = serializers.CharField()
     name_ko = serializers.CharField()
     name_en = serializers.CharField()
+    description = serializers.CharField(help_text="What the board is for, as plain text. It may be empty.")
     staff_only = serializers.BooleanField(help_text="Whether only staff may write articles on it.")
     listed = serializers.BooleanField(help_text="Whether the menu links to it.")
     reading = reading_field()
@@ -50,6 +52,7 @@ class BoardCreateInput(serializers.Serializer[Any]):
     slug = StringField("[a-z0-9]+(-[a-z0-9]+)*", max_length=SLUG_MAX)
     name_ko = TextField(max_length=BOARD_NAME_MAX)
     name_en = TextField(max_length=BOARD_NAME_MAX)
+    description = TextField(max_length=BOARD_DESCRIPTION_MAX, allow_blank=True, required=False)
     staff_only = BooleanField(required=False)
     listed = BooleanField(required=False)
     reading = reading_field(required=False)

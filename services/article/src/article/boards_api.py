@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.text_limits import BOARD_DESCRIPTION_MAX
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -19,6 +20,7 @@ from article.models import BOARD_NAME_MAX, LAST
 class BoardChangeInput(serializers.Serializer[Any]):
     name_ko = TextField(max_length=BOARD_NAME_MAX, required=False)
     name_en = TextField(max_length=BOARD_NAME_MAX, required=False)
+    description = TextField(max_length=BOARD_DESCRIPTION_MAX, allow_blank=True, required=False)
     staff_only = BooleanField(required=False)
     listed = BooleanField(required=False)
     reading = reading_field(required=False)
@@ -30,6 +32,6 @@ class BoardChangeInput(serializers.Serializer[Any]):
 class BoardView(APIView):
     @extend_schema(request=BoardChangeInput, responses=BoardOutput)
     def patch(self, request: Request, board_id: int) -> Response:
-        """Rename a board, move it, or change who reads or writes there. For staff."""
+        """Rename or describe a board, move it, or change who reads or writes there. For staff."""
         given = body_of(request, BoardChangeInput)
         return Response(BoardOutput(boards.board_change(board_id, by=caller_of(request), **given)).data)

@@ -38,6 +38,7 @@ class Board(models.Model):
     slug = models.CharField(max_length=SLUG_MAX, unique=True)
     name_ko = models.CharField(max_length=BOARD_NAME_MAX)
     name_en = models.CharField(max_length=BOARD_NAME_MAX)
+    description = models.CharField(max_length=text_limits.BOARD_DESCRIPTION_MAX, default="", db_default="")  # Plain text.
     staff_only = models.BooleanField(default=False, db_default=False)  # Only staff may post there; all members may comment.
     listed = models.BooleanField(default=True, db_default=True)  # Whether the menu links to it.
     position = models.IntegerField(default=LAST, db_default=LAST)

@@ -46,7 +46,15 @@ class ArticleLocked(APIException):
 
 
 def board_create(
-    *, by: Caller, slug: str, name_ko: str, name_en: str, staff_only: bool = False, listed: bool = True, reading: str = EVERYBODY
+    *,
+    by: Caller,
+    slug: str,
+    name_ko: str,
+    name_en: str,
+    description: str = "",
+    staff_only: bool = False,
+    listed: bool = True,
+    reading: str = EVERYBODY,
 ) -> Board:
     """Create a board. Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken."""
     if not by.is_staff:
@@ -55,9 +63,8 @@ def board_create(
     try:
         with transaction.atomic():
             audiences.prepare_for(reading)  # `reading` is who may read. Raises if other services could miss a private board.
-            board = Board.objects.create(
-                id=board_id, slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
-            )
+            texts = {"slug": slug, "name_ko": name_ko, "name_en": name_en, "description": description}
+            board = Board.objects.create(id=board_id, staff_only=staff_only, listed=listed, reading=reading, **texts)
             audiences.revise()  # Make the other services drop their cached copies of who may read what.
             return board
     except IntegrityError as error:

@@ -54,6 +54,17 @@ def test_staff_rename_a_board_close_it_and_remove_it_from_the_menu(join: Join, g
     assert "/b/free/new" not in member.get("/b/free").html and "메뉴에 없음" in staff.get("/mod/boards").text
 
 
+def test_a_description_is_shown_as_text_on_the_board_and_in_its_form(join: Join, guest: Visitor) -> None:
+    staff = join("olga", is_staff=True)
+    assert staff.post("/mod/boards", slug="hikes", name_en="Hikes", description="<b>Walks</b>\r\n*and* climbs").status == 303
+    for page in (guest.get("/b/hikes"), staff.get("/mod/boards/hikes")):
+        assert "&lt;b&gt;Walks&lt;/b&gt; *and* climbs<" in page.html
+    refused = staff.post("/mod/boards/hikes", name_en="Hikes", description="x" * 301)
+    assert refused.status == 422 and "x" * 301 in refused.html
+    assert staff.post("/mod/boards/hikes", name_en="Hikes", description="").status == 303
+    assert "climbs" not in guest.get("/b/hikes").html
+
+
 def test_staff_reorder_boards(join: Join, guest: Visitor, services: BoardServices) -> None:
     services.boards.insert(1, services.boards[0] | {"id": "99", "slug": "load"})
     staff, (first, second, *others) = join("olga", is_staff=True), menu(guest)

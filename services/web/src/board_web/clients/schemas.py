@@ -15,6 +15,7 @@ class Board(TypedDict):
     slug: str
     name_ko: str
     name_en: str
+    description: NotRequired[str]  # An article service of an earlier release has none.
     staff_only: bool  # Only staff may post.
     listed: bool  # Shown in the menu.
     reading: str  # Who may read it: everybody, members or staff.

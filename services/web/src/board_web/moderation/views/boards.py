@@ -3,6 +3,7 @@
 from typing import Any
 
 from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF
+from board_rules.text_limits import BOARD_DESCRIPTION_MAX
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse, reverse_lazy
@@ -18,7 +19,7 @@ from board_web.clients.http import Refused
 from board_web.clients.schemas import Board
 from board_web.site.current import current
 from board_web.site.models import Step
-from board_web.ui.forms import Form, WholeField
+from board_web.ui.forms import Form, LineField, WholeField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
@@ -34,6 +35,7 @@ class BoardForm(Form):
 
     name_ko = WholeField(label=_("Name in Korean"), max_length=NAME_MAX, required=False)
     name_en = WholeField(label=_("Name in English"), max_length=NAME_MAX, required=False, help_text=_("One name is enough."))
+    description = LineField(label=_("Description"), max_length=BOARD_DESCRIPTION_MAX, help_text=_("Shown above its posts."))
     reading = forms.ChoiceField(
         label=_("Who can read"),
         choices=list(AUDIENCE_NAMES.items()),
