@@ -247,8 +247,7 @@ class Steps:
         call = None if on_page else (service, "DELETE", f"{service}s/{text.id}?reason={reason}", None)
         if self.run.attempt(person, form, call, is_allowed=is_allowed) and person is not text.writer:
             self.run.notifications.decided(text, person, reason)
-            if on_page:
-                self.club.close_reports(text)
+            self.club.close_reports(text)
         self.run.touch(text)
         return on_page
 
@@ -412,7 +411,7 @@ class Steps:
             call = kind, "PUT", path, {"reason": reason} | ({"board_id": board.id} if board else {})
         if run.attempt(person, form, call, is_allowed=is_allowed):
             run.notifications.decided(text, person, reason)
-            self.club.close_reports(*([text] if form else []))
+            self.club.close_reports(text)
             run.touch(text)
         return is_allowed
 

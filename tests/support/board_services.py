@@ -226,7 +226,8 @@ class BoardServices:
                     for decision in self.decisions[asked.service]
                     if int(decision["id"]) < int(asked.query.get("cursor", 2**63))
                 ]
-                return {"items": found[::-1][: int(asked.query["page_size"])]}
+                items = found[::-1][: int(asked.query["page_size"])]
+                return {"items": items, "next_cursor": items[-1]["id"] if len(items) < len(found) else None}
             if asked.path.startswith("/v1/writers/") and (asked.method == "DELETE" or asked.service == "article"):
                 return self._of_writer(asked)
             if asked.path.endswith(("/hidden", "/locked", "/pinned", "/board")):
@@ -436,7 +437,7 @@ class BoardServices:
         if not self._access(article, asked.caller)["readable"]:
             raise Refusal(403, "permission_denied")
         if parts[1:] == ["text"]:
-            return self._empty(article, str(asked.caller.id))
+            return self._empty(article, str(asked.caller.id), asked.query.get("keep"))
         if parts[1:]:
             return self._like(article, str(asked.caller.id), asked.method)
         if (
@@ -455,9 +456,12 @@ class BoardServices:
             del self.now.articles[article["id"]]
         return article
 
-    def _empty(self, article: Json, user_id: str) -> None:
+    def _empty(self, article: Json, user_id: str, keep: str | None) -> None:
         if user_id != article["writer_id"]:
             raise Refusal(403, "permission_denied")
+        writer_ids = {comment["writer_id"] for comment in self.now.comments.get(article["id"], []) if not comment["deleted"]}
+        if keep == "if_commented" and writer_ids <= {user_id} and "comment" not in self.down:
+            self.now.deleted.add(self.now.articles.pop(article["id"])["id"])
         article |= dict.fromkeys(POST_TEXTS, "") | {"title": "[deleted]", "pinned": False, "version": article["version"] + 1}
 
     def _once(self, asked: Question, make: Callable[[], Json]) -> Json:

@@ -51,6 +51,7 @@ def prepare(settings_module: str) -> None:
         "VALKEY_URL": f"redis://{NOBODY}/0",
         "KAFKA_BOOTSTRAP_SERVERS": NOBODY,
         "ARTICLE_URL": f"http://{NOBODY}",
+        "COMMENT_URL": f"http://{NOBODY}",
         "READ_VIEW_URL": f"http://{NOBODY}",
         # The fixture `private_reading.reading` turns them on.
         "READING_CHECKS": "off",

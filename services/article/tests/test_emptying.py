@@ -6,6 +6,8 @@ that user's token. `OutboxEvent` has the events that wait to be sent to Kafka. T
 
 from typing import Any
 
+import pytest
+from article import withdrawing
 from article.models import Article
 from service_suite import client_of
 from servicekit.envelope import decode
@@ -43,3 +45,41 @@ def test_emptying_an_article_again_keeps_a_pin_that_staff_have_set_since(databas
     assert staff.put(f"{path}/pinned", {}, JSON).status_code == 200
     assert author.delete(f"{path}/text").status_code == 204
     assert staff.get(path).json()["pinned"] is True
+
+
+def comment(writer_id: int, *, deleted: bool = False) -> dict[str, Any]:
+    return {"writer_id": str(writer_id), "deleted": deleted}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("pages", "stays"),
+    [
+        ([[]], False),
+        ([[comment(5)], [comment(7, deleted=True), comment(5)]], False),
+        ([[comment(5)], [comment(5), comment(7)]], True),
+        ([[comment(5)]] * (withdrawing.PAGES_SEARCHED_MAX + 1), True),
+        (None, True),
+    ],
+    ids=["no comments", "own and deleted ones", "another's on the last page", "too many pages", "closed to the author"],
+)
+def test_keep_if_commented_deletes_an_article_only_if_nobody_else_has_commented(
+    database: Any, monkeypatch: pytest.MonkeyPatch, pages: list[Any] | None, stays: bool
+) -> None:
+    def get(url: str, *, authorization: str, cursor: int = 0, **query: Any) -> Any:
+        assert authorization.startswith("Bearer ") and str(query["article_id"]) == written["id"]
+        return pages and {"items": pages[cursor], "next_cursor": cursor + 1 if cursor + 1 < len(pages) else None}
+
+    monkeypatch.setattr(withdrawing._neighbours, "get", get)
+    written = client_of(5).post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
+    path = f"/v1/articles/{written['id']}/text?keep=if_commented"
+    assert [client.delete(path).status_code for client in (client_of(7), client_of(6, staff=True), client_of(5))] == [403, 403, 204]
+    assert list(Article.objects.values_list("title", "content")) == ([("[deleted]", "")] if stays else [])
+
+
+def test_keep_if_commented_only_empties_while_the_comment_service_is_down(database: Any) -> None:
+    author = client_of(5)
+    path = "/v1/articles/" + author.post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()["id"]
+    assert author.delete(f"{path}/text?keep=never").json()["errors"][0]["field"] == "keep"
+    assert author.delete(f"{path}/text?keep=if_commented").status_code == 204
+    assert author.get(path).json()["content"] == ""

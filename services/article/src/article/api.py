@@ -29,7 +29,7 @@ from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, 
 from servicekit.rest.parsing import body_of, query_of
 from servicekit.rest.problems import Conflict
 
-from article import selectors, services
+from article import selectors, services, withdrawing
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
 
 
@@ -283,11 +283,21 @@ class ArticleView(APIView):
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
+class TextQuery(serializers.Serializer[Any]):
+    keep = serializers.ChoiceField(
+        ("always", "if_commented"), default="always", help_text="`if_commented` deletes it wholly unless others have commented."
+    )
+
+
 class TextView(APIView):
-    @extend_schema(responses={204: None})
+    @extend_schema(parameters=[TextQuery], responses={204: None})
     def delete(self, request: Request, article_id: int) -> Response:
         """Erase the texts, leaving an article with the title `[deleted]` whose comments stay readable. For its author."""
-        services.article_empty(article_id=article_id, by=caller_of(request))
+        if query_of(request, TextQuery)["keep"] == "always":
+            services.article_empty(article_id=article_id, by=caller_of(request))
+        else:
+            authorization = request.headers["Authorization"]
+            withdrawing.article_withdraw(article_id=article_id, by=caller_of(request), authorization=authorization)
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 

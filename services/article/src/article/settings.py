@@ -5,6 +5,7 @@ from servicekit.settings import *
 
 SERVICE = "article"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "board_rules.decisions", "board_rules.posting", "article"]
+COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 DATABASES = {"default": environment.database()}
 # Topics are created at deployment. One that the broker created with its defaults would have too few partitions, and lose events.
 OUTBOX_CREATES_TOPICS = False

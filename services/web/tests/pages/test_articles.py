@@ -144,11 +144,9 @@ def test_deleting_a_post_keeps_the_comments_of_others(
 
 @pytest.mark.parametrize("is_answered", [False, True])
 @pytest.mark.full
-def test_all_pages_of_a_thread_decide_whether_a_post_is_kept(
-    join: Join, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch, is_answered: bool
+def test_a_deleted_post_stays_only_for_the_comments_of_others(
+    join: Join, guest: Any, services: BoardServices, is_answered: bool
 ) -> None:
-    """A deleted post stays as an empty placeholder if somebody else has commented, even on the last page of comments."""
-    monkeypatch.setattr("board_web.pages.views.articles.COMMENTS", 2)
     minji = join("minji")
     article = services.article(writer_id=minji.id)
     for _ in range(5):

@@ -220,6 +220,15 @@ def article_empty(user: User, article_id: int) -> None:
     ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text", user=user)
 
 
+def article_withdraw(user: User, article_id: int) -> Article | None:
+    """Delete the user's own post. If it stays for the comments of others, return it, without its title and text."""
+    ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text", user=user, query={"keep": "if_commented"})
+    try:
+        return article_source(article_id, user)
+    except Refused:
+        return None
+
+
 def like(user: User, article_id: int, *, liked: bool) -> Likes:
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
     likes: Likes = ask("PUT" if liked else "DELETE", url, user=user).body

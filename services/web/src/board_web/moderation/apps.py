@@ -8,7 +8,11 @@ from servicekit.outbox.idling import wake_after_commit
 class ModerationConfig(AppConfig):
     name = "board_web.moderation"
     label = "moderation"
-    worker_components = ("board_web.moderation.removals.make_remover", "board_web.moderation.erasing.make_sweeper")
+    worker_components = (
+        "board_web.moderation.removals.make_remover",
+        "board_web.moderation.erasing.make_sweeper",
+        "board_web.moderation.closing.ReportCloser",
+    )
     needs_purge = ("board_web.moderation.erasing.needs_purge",)  # Tells whether a purge (erasing deleted texts from disk) is due.
     after_purge = ("board_web.moderation.erasing.purge_expired",)  # Called during each purge.
 

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from board_rules.decisions.models import REASON_MAX
 from django.db import models
+from django.db.models.functions import Now
 from django.utils.translation import gettext_lazy as _
 
 from board_web.accounts.models import User
@@ -66,6 +67,7 @@ class Report(models.Model):
     # Null once the copy is erased. Earlier releases stored neither this nor `closed_at`.
     text = models.ForeignKey(ReportedText, on_delete=models.SET_NULL, null=True, related_name="reports")
     closed_at = models.DateTimeField(null=True)
+    closable_from = models.DateTimeField(db_default=Now())  # Only decisions from this time on close it.
 
     class Meta:
         db_table = "report"

@@ -1,9 +1,10 @@
 """Members' reports about posts and comments: creating one with a copy of the text, the queue, and closing them (ADR 0079)."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from board_events import user as types
@@ -26,6 +27,8 @@ WINDOW = timedelta(days=1)
 PER_WINDOW = 30  # The rate limit: a member's reports within WINDOW.
 # A case shows this many of its reports, and this many versions of its text. Further reports are only counted.
 SHOWN_MAX = 10
+REQUEST_TIME = timedelta(seconds=5)  # A request to another service has ended after this time.
+REMOVED_KINDS = {"remove_articles": Kind.ARTICLE, "remove_comments": Kind.COMMENT}  # By the action of a decision about a user.
 
 
 @dataclass
@@ -94,6 +97,7 @@ def report(
         reason=reason,
         note=note,
         created_at=now,
+        closable_from=now,
     )
 
 
@@ -181,6 +185,31 @@ def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) 
 def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
     """Close the reports about a post or comment, up to the `last_id` that staff saw. Return how many were open."""
     return _close(Q(kind=kind, subject_id=subject_id) & (Q() if up_to is None else Q(id__lte=up_to)))
+
+
+@contextmanager
+def deciding(kind: Kind, subject_id: int, *, up_to: int | None = None) -> Iterator[None]:
+    """Wrap the request for a page's decision. If it succeeds, `close` the reports at once, and shield the rest from `close_for`."""
+    unseen = _open().none() if up_to is None else _open().filter(kind=kind, subject_id=subject_id, id__gt=up_to)
+    unseen.update(closable_from=timezone.now() + REQUEST_TIME)  # The worker may read the decision before the response is here.
+    yield
+    unseen.update(closable_from=timezone.now())
+    close(kind, subject_id, up_to=up_to)
+
+
+def close_for(decision: Mapping[str, Any]) -> None:
+    """Close the reports that preceded a decision of another service: about its subject, or about the texts that it removed."""
+    if decision["action"] in REMOVED_KINDS:
+        condition = Q(kind=REMOVED_KINDS[decision["action"]], writer_id=decision["subject_id"])
+    else:
+        condition = Q(kind=decision["kind"], subject_id=decision["subject_id"])
+    condition &= Q(closable_from__lte=decision["created_at"])
+    if _open().filter(condition).exists():  # Most decisions close nothing, and need no write.
+        _close(condition)
+
+
+def first_closable_time() -> datetime | None:
+    return _open().order_by("closable_from").values_list("closable_from", flat=True).first()
 
 
 def close_about(writer: User) -> None:

@@ -12,6 +12,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, ask
 from board_web.clients.schemas import Article, Comment
+from board_web.moderation import reports
 from board_web.moderation.models import Kind
 from board_web.ui import people
 from board_web.ui.reversing import cached_reverse
@@ -33,6 +34,12 @@ def read(kind: Kind, subject_id: int, user: User) -> Article | Comment:
         raise Refused(HTTPStatus.NOT_FOUND, {})
     people.add_names([subject])
     return subject
+
+
+def delete(kind: Kind, subject_id: int, *, by: User, reason: str) -> None:
+    """Delete somebody else's post or comment, and close its reports."""
+    with reports.deciding(kind, subject_id):
+        (board.article_delete if kind == Kind.ARTICLE else board.comment_delete)(by, subject_id, reason)
 
 
 def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Article | Comment:

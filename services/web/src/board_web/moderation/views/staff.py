@@ -150,7 +150,8 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
         form.add_error(None, _("Choose one of these boards."))
         return False
     try:
-        subject = subjects.decide(kind, subject_id, action, by=user, reason=form.cleaned_data["reason"], board_id=board_id)
+        with reports.deciding(kind, subject_id, up_to=_last_seen(request)):
+            subject = subjects.decide(kind, subject_id, action, by=user, reason=form.cleaned_data["reason"], board_id=board_id)
     except Refused as refusal:
         form.add_refusal(refusal)
         return False
@@ -159,5 +160,4 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
         return False
     if kind == Kind.ARTICLE:
         OwnWrites(request.session).decided(cast("Article", subject))  # Lists lag, so the session remembers the change.
-    reports.close(kind, subject_id, up_to=_last_seen(request))
     return True

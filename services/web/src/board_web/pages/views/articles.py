@@ -25,7 +25,7 @@ from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.counting.reading import readers
-from board_web.moderation import reports
+from board_web.moderation import subjects
 from board_web.moderation.models import Kind
 from board_web.notifications.clearing import clear_thread
 from board_web.pages import audiences, new_comments
@@ -43,8 +43,7 @@ from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100  # The page size of a thread.
 PARTICIPANTS_MAX = 16
-# Before a post is deleted, this many pages of its thread are searched for a comment by another member.
-PAGES_SEARCHED_MAX = 10
+PAGES_SEARCHED_MAX = 10  # Unused here; it is kept for importers.
 
 
 @require_safe
@@ -196,14 +195,12 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         raise PermissionDenied
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
-        if is_mine and _may_have_comments_of_others(article_id, user):
-            board.article_empty(user, article_id)  # Deletes only the title and the text.
-            OwnWrites(request.session).wrote(board.article_source(article_id, user))
-            return see_other(reverse("pages:article", args=[article_id]))
-        board.article_delete(user, article_id, form.cleaned_data["reason"])
-        OwnWrites(request.session).deleted(article_id)
         if not is_mine:
-            reports.close(Kind.ARTICLE, article_id)
+            subjects.delete(Kind.ARTICLE, article_id, by=user, reason=form.cleaned_data["reason"])
+        elif emptied := board.article_withdraw(user, article_id):
+            OwnWrites(request.session).wrote(emptied)
+            return see_other(reverse("pages:article", args=[article_id]))
+        OwnWrites(request.session).deleted(article_id)
         return see_other(
             f"{reverse('pages:board', args=[article_board['slug']])}?{DELETED}"
             if article_board is not None
@@ -212,21 +209,6 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     people.add_names([article])
     back = reverse("pages:article", args=[article_id])
     return form_page(request, "pages/delete.html", form, title=article["title"], back=back, is_mine=is_mine)
-
-
-def _may_have_comments_of_others(article_id: int, user: User) -> bool:
-    """Return whether others have comments here, even hidden ones. Also True if the thread is too long or its service is down."""
-    cursor = None
-    for _page_number in range(PAGES_SEARCHED_MAX):
-        try:
-            page = board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)
-        except Unavailable:
-            return True
-        if any(comment["writer_id"] != str(user.id) for comment in page["items"] if not comment["deleted"]):
-            return True
-        if (cursor := page["next_cursor"]) is None:
-            return False
-    return True
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -22,7 +22,7 @@ from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Comment, CommentPlace
 from board_web.markup.picture_addresses import escaped
-from board_web.moderation import reports
+from board_web.moderation import subjects
 from board_web.moderation.models import Kind
 from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
@@ -241,9 +241,10 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     if form.is_valid():
         place, page = _around(request, comment_id)
         later_comments = list(dropwhile(lambda other: other["id"] != str(comment_id), page))[1:]
-        board.comment_delete(user, comment_id, form.cleaned_data["reason"])
-        if not is_mine:
-            reports.close(Kind.COMMENT, comment_id)
+        if is_mine:
+            board.comment_delete(user, comment_id)
+        else:
+            subjects.delete(Kind.COMMENT, comment_id, by=user, reason=form.cleaned_data["reason"])
         if later_comments and later_comments[0]["parent_id"] == str(comment_id):
             # A comment with replies stays in the thread as a placeholder, so no notice is needed.
             return see_other(_address(place, f"c{comment_id}"))
