@@ -375,7 +375,7 @@ class BoardServices:
             items.append(item)
         next_cursor = "-".join(map(str, order(found[first + size - 1]))) if len(found) > first + size else None
         page = {"items": items, "next_cursor": next_cursor, "total": len(found), "sort": asked.query.get("sort", "new")}
-        if "board_id" in asked.query and not first:
+        if asked.path == "/v1/articles" and "ids" not in asked.query and not first:
             page["pinned"] = [self._shown(article) for article in found if article["pinned"]]
         return page | {"deleted": sorted((state.deleted | hidden) & set(asked.query.get("ids", "").split(",")))}
 
@@ -424,7 +424,9 @@ class BoardServices:
                 article for article in self.now.articles.values() if asked.query.get("board_id") in (None, article["board_id"])
             ]
             items = sorted(found, key=lambda article: -int(article["id"]))[: int(asked.query["page_size"])]
-            return {"items": [article | {"excerpt": article["content"][:200]} for article in items], "next_cursor": None}
+            page = {"items": items, "pinned": [article for article in found if article["pinned"]]}
+            page = {name: [item | {"excerpt": item["content"][:200]} for item in group] for name, group in page.items()}
+            return page | {"next_cursor": None}
         if not parts:
             if len(asked.body["title"]) > TITLE_MAX:
                 raise Refusal(400, "invalid", errors=[{"field": "title", "problem": "too long", "code": "max_length"}])

@@ -94,7 +94,7 @@ class FakeOwners:
         following = [article_id for article_id in living if before is None or int(article_id) < int(before)]
         next_cursor = following[size - 1] if len(following) > size else None
         page = {"items": [show(self.histories[article_id]) for article_id in following[:size]], "next_cursor": next_cursor}
-        if "board_id" in query and before is None:
+        if before is None:
             page["pinned"] = [show(self.histories[article_id]) for article_id in living if self.histories[article_id].pinned]
         return page
 

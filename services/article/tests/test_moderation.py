@@ -128,6 +128,7 @@ def test_lists_follow_pins_and_moves(staff: Client) -> None:
     old, new = make(), make()
     put(staff, old, "pinned")
     assert (listed(1), listed(1, "pinned")) == ([new, old], [old])
+    assert [item["id"] for item in Client().get("/v1/articles?page_size=1").json()["pinned"]] == [old]
     assert "pinned" not in Client().get(f"/v1/articles?board_id=1&cursor={new}").json()
     moved = put(staff, old, "board", board_id="2").json()
     assert moved["modified_at"] == moved["created_at"]

@@ -89,14 +89,15 @@ def test_article_moved_while_hidden_returns_on_its_new_board_with_its_pin(post: 
     assert (listed("1"), listed("2")) == (GONE, THERE)
 
 
-def test_only_the_first_page_of_a_board_has_the_pinned_ones(post: History, feed: Feed, owners: FakeOwners) -> None:
+def test_only_the_first_page_has_the_pinned_ones(post: History, feed: Feed, owners: FakeOwners) -> None:
     feed.deliver(History("101").create(), History("102").create())
     first = get("?board_id=1&page_size=1")
     assert (ids(first["items"]), first["next_cursor"], ids(first["pinned"])) == (["102"], "102", ["100"])
     assert first["pinned"][0]["content"] == "본문"
-    assert not any("pinned" in get(query) for query in ("", "?board_id=1&cursor=102", "?board_id=1&page=2", "?ids=100"))
+    assert not any("pinned" in get(query) for query in ("?cursor=102", "?board_id=1&cursor=102", "?board_id=1&page=2", "?ids=100"))
+    assert ids(get("?page_size=1")["pinned"]) == ids(get("?sort=active")["pinned"]) == ["100"]
     feed.deliver(post.pin())
-    assert get("?board_id=1")["pinned"] == []
+    assert get("?board_id=1")["pinned"] == get("")["pinned"] == []
     assert owners.paths == []
 
 
@@ -148,7 +149,7 @@ def test_any_order_of_the_topics_and_any_repetition_give_the_same_lists(
     client.flushall()
     Feed(store).deliver(*data.draw(deliveries(history)))
     lists = [projection.index(name, sort) for name in ("all", f"board:{history.board_id}") for sort in SORTS]
-    lists += ["writer:5", *([projection.pinned_index(history.board_id)] if history.pinned else [])]
+    lists += ["writer:5", *(map(projection.pinned_index, (history.board_id, None)) if history.pinned else [])]
     indexes = {name.removeprefix(":index:") for name in contents(client, LIVE) if name.startswith(":index:")}
     assert indexes == (set() if history.hidden else set(lists))
     [document] = store.documents(projection.ARTICLE, ["100"])

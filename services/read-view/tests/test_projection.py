@@ -199,7 +199,7 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
     """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
-    assert 8 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
+    assert 9 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",

@@ -137,7 +137,7 @@ class LikeOutput(LikesOutput):
 
 class ArticleListOutput(serializers.Serializer[Any]):
     items = ArticleItemOutput(many=True)
-    pinned = ArticleItemOutput(many=True, required=False, help_text="With the first page of a board: its pinned articles.")
+    pinned = ArticleItemOutput(many=True, required=False, help_text="With the first page: the pinned articles.")
     next_cursor = serializers.CharField(allow_null=True)
 
 
@@ -216,9 +216,9 @@ class ArticlesView(APIView):
         items, next_cursor = page(articles, size, lambda article: str(article.id))
         output = ArticleItemOutput if with_content else ShortItemOutput
         body = listed(output(items, many=True).data, next_cursor)  # type: ignore[arg-type]  # a list, with `many`
-        if "board_id" in query and query["cursor"] is None:
-            pinned: Any = selectors.pinned_list(board_id=query["board_id"], whole=with_content)
-            body["pinned"] = output(pinned, many=True).data if scope.may_read_board(query["board_id"]) else []
+        if query["cursor"] is None:
+            pinned: Any = selectors.pinned_list(board_id=query.get("board_id"), whole=with_content, scope=scope)
+            body["pinned"] = output(pinned, many=True).data
         return Response(body)
 
 

@@ -15,9 +15,10 @@ from django.db.models import Case, F, Q, QuerySet, TextField, When
 from django.db.models.functions import Substr
 from servicekit.db.plain_sql import places, rows
 from servicekit.rest.identity import Caller
+from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import NotFound
 
-from article.models import PINNED_MAX, Article, Board, Tombstone
+from article.models import Article, Board, Tombstone
 
 # The sitemap's cursors are cached for CURSORS_SECONDS once there are at least CURSORS_CACHED_MIN articles.
 CURSORS_CACHED_MIN, CURSORS_SECONDS = 20_000, 600
@@ -149,9 +150,12 @@ def article_total(*, before_id: int | None = None, scope: Scope = UNRESTRICTED, 
     )
 
 
-def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
-    """Return the public pinned articles of a board, in the same form as `article_list`."""
-    return list(_newest(_public_with_beginning(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
+def pinned_list(*, board_id: int | None, whole: bool = False, scope: Scope = UNRESTRICTED) -> list[Article]:
+    """Return the newest public pinned articles of one board, or of all boards, in the same form as `article_list`."""
+    query = _public_with_beginning(whole=whole).filter(pinned=True, **({} if board_id is None else {"board_id": board_id}))
+    # This order is that of the index `article_pinned`. Sorting by id alone could scan all articles.
+    readable = (article for article in query.order_by("board_id", "-id") if scope.may_read_board(article.board_id))
+    return sorted(readable, key=lambda article: -article.id)[:PAGE_SIZE_MAX]
 
 
 def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> list[int]:

@@ -74,7 +74,7 @@ class ArticleOutput(SummaryOutput):
 
 class ArticleListOutput(serializers.Serializer[Any]):
     items = SummaryOutput(many=True)
-    pinned = SummaryOutput(many=True, required=False, help_text="With the first page of a board: its pinned articles.")
+    pinned = SummaryOutput(many=True, required=False, help_text="With the first page of a board, or of all: the pinned ones.")
     next_cursor = serializers.CharField(allow_null=True)
     sort = serializers.ChoiceField(
         SORTS, required=False, help_text="The order of the items: `new` until the requested one is available. Not with `ids`."

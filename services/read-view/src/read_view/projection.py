@@ -26,7 +26,7 @@ from servicekit.envelope import Envelope, format_time
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts, the indexes or HANDLERS; a new optional text field of articles raises the sum by itself.
-SHAPE = 8 + len(OPTIONAL_POST_TEXTS)
+SHAPE = 9 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
 # The part with the whole text. It is stored under a key of its own, so that lists need not load it and `tasks.prune` can drop it.
 TEXT = "text"
@@ -223,7 +223,8 @@ def change(document: Document) -> Change:
     if WRITER in document:
         places[f"writer:{document[WRITER]['writer_id']}"] = scores[NEW]
     if MODERATION in document:
-        places[pinned_index(content["board_id"])] = scores[NEW] if document[MODERATION]["pinned"] else None
+        for board_id in (content["board_id"], None):
+            places[pinned_index(board_id)] = scores[NEW] if document[MODERATION]["pinned"] else None
     return Change(document, places)
 
 
@@ -231,8 +232,8 @@ def index(listed: str, sort: str) -> str:  # The name of the sorted set for a li
     return listed if sort == NEW else f"{listed}:{sort}"
 
 
-def pinned_index(board_id: str) -> str:
-    return f"board:{board_id}:pinned"
+def pinned_index(board_id: str | None) -> str:
+    return f"{ALL_BOARDS}:pinned" if board_id is None else f"board:{board_id}:pinned"
 
 
 def score(document: Document, sort: str) -> int:

@@ -261,13 +261,13 @@ def _with_fetched(read: ReadResult, missing_ids: Sequence[str]) -> ReadResult:
 
 
 def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
-    """Return a page of one board, or of all boards. The first page of a board also has its pinned articles.
+    """Return a page of one board, or of all boards. The first page also has the pinned articles.
 
     Until the consumer has reached the end of the log once, the projection may lack articles. The article service's list is used
     then, which is always newest first. If that service is down, the projection's incomplete page is returned. Raises Unavailable
     if that page is empty, or if the projection has no such list yet.
     """
-    pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
+    pinned = projection.pinned_index(board_id) if page.is_first else None
     names = _list_names(board_id, page.scope)
     filters = {"board_id": board_id} if board_id is not None else {}
     with _unavailable_if_valkey_is_down():
@@ -375,7 +375,7 @@ def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resu
     earlier = (page.number - 1) * page.size if listed.items else 0
     total = max(read.total, earlier + len(items) + (listed.next_cursor is not None))
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
-    if board_id is not None and page.is_first:
+    if page.is_first:
         body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
     return Result(body, _provenance(OWNER, read))
 

@@ -129,7 +129,7 @@ DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 CACHE_SIZE = 64  # While nothing changes, many requests get the same reply from Valkey. This many parsed replies are cached.
 # Longer replies are not cached, because a page of articles with their full texts can have megabytes.
 CACHED_LENGTH_MAX = 1 << 18
-BESIDE_MAX = 20  # See `Ranking.beside`.
+BESIDE_MAX = 100  # See `Ranking.beside`.
 UNREAD = 0  # Stored in place of the time at which a partition's end was reached, until that happens for the first time.
 
 

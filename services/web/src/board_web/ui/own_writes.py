@@ -144,7 +144,7 @@ class OwnWrites:
         new_rows = [row for row in self._missing_from(items) if int(row["id"]) > oldest_id]
         return self.complete_items(new_rows + items, board_id)
 
-    def complete_pinned(self, items: list[Article], board_id: str) -> list[Article]:
+    def complete_pinned(self, items: list[Article], board_id: str | None) -> list[Article]:
         """Return the board's pinned posts among these and those that this visitor changed, without duplicates."""
         pinned = self.complete_items(items + self._missing_from(items), board_id)
         return list({item["id"]: item for item in pinned if item.get("pinned")}.values())

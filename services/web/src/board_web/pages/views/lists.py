@@ -35,13 +35,14 @@ from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import user_of
 
 Listed = TypeVar("Listed", Article, PopularArticle)
-HOME_POPULAR = 5
+HOME_POPULAR = HOME_PINNED = 5
 HOME_NEWEST = 25
 # The page size requested for a user who has blocked somebody, so that enough posts are left after filtering.
 HOME_NEWEST_MAX = 100
 HOME_REQUESTS_MAX = 10  # Bounds the search for other posts below those of a drill.
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
+HOME_SORTS = {sort: SORTS[sort] for sort in (board.NEWEST, "active")}
 PERSON_ROWS = 20
 HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
@@ -52,29 +53,36 @@ NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 @require_safe
 @cached_for_guests
 def home(request: HttpRequest) -> HttpResponse:
-    """Show the popular and newest posts. `?before` is read-view's cursor, and `?below` the id of the last post already shown."""
+    """Show the posts of all boards. `?before` is read-view's cursor, and `?below` the id of the last post already shown."""
     cursor, below = request.GET.get("before") or None, parse_id(request.GET.get("below", str(ID_MAX)))
-    if below is None:
+    sort = request.GET.get("sort", board.NEWEST)
+    if below is None or sort not in HOME_SORTS:
         raise Http404
-    is_first = cursor is None and below == ID_MAX  # Only the first page has popular posts.
+    is_first = cursor is None and below == ID_MAX  # Only the first page has popular and pinned posts.
     blocked = ids_blocked_by(user_of(request))
-    size = HOME_NEWEST_MAX if blocked or below != ID_MAX else HOME_NEWEST
+    size = HOME_NEWEST_MAX if sort == board.NEWEST and (blocked or below != ID_MAX) else HOME_NEWEST
     popular_future = part(board.popular) if is_first else None
     drills_id = next((found["id"] for found in board.boards.all() if found["slug"] == board.DRILLS), None)
-    newest_future = part(lambda: _newest_outside(drills_id, size, cursor))
+    newest_future = part(lambda: _page_outside(drills_id, size, sort, cursor))
     popular = part_or_none(popular_future) if popular_future is not None else []
     newest = part_or_none(newest_future)
     popular = _outside(drills_id, _without(blocked, popular))[:HOME_POPULAR] if popular is not None else None
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
+        sort = newest["sort"]  # While read-view is down, the order is newest first, whatever was requested.
         items, older = _page_of_home(newest, cursor, below, blocked)
+        items = _with_own(own, items, None) if is_first and sort == board.NEWEST else own.complete_items(items)
+        notices = _notices(_without(blocked, _pinned(own, newest, None))) if is_first else []
         # Filter again: the session of a member of staff also holds posts that they moderated, possibly by blocked users.
-        items = _outside(drills_id, _without(blocked, _with_own(own, items, None))) if is_first else own.complete_items(items)
+        items = _on_top(notices, _outside(drills_id, _without(blocked, items)))
     _add_names_and_boards([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
     leave_out(blocked, items or [], user_of(request))  # Recounts the new comments without those of blocked users.
     context = {
         "is_first": is_first,
+        "has_newest": is_first and sort == board.NEWEST,
+        "sorts": HOME_SORTS,
+        "sort": sort,
         "older": older,
         "popular": popular,
         "drills_id": drills_id,
@@ -87,17 +95,36 @@ def home(request: HttpRequest) -> HttpResponse:
     return render(request, "pages/home.html", context)
 
 
-def _newest_outside(drills_id: str | None, size: int, cursor: str | None) -> ArticlePage:
-    """Fetch the newest posts of all boards but that of the drills, which write hundreds. Further requests fill their places."""
-    page = board.articles(board_id=None, page_size=size, cursor=cursor)
+def _page_outside(drills_id: str | None, size: int, sort: str, cursor: str | None) -> ArticlePage:
+    """Fetch the posts of all boards but that of the drills, which write hundreds. Further requests fill their places."""
+    page = first_page = board.articles(board_id=None, page_size=size, sort=sort, cursor=cursor)
     items = _outside(drills_id, page["items"])
     for _request in range(HOME_REQUESTS_MAX - 1 if items != page["items"] else 0):
         if len(items) >= size or page["next_cursor"] is None:
             break
-        page = board.articles(board_id=None, page_size=HOME_NEWEST_MAX, cursor=page["next_cursor"])
+        # Only in the order by age can `?below` find the posts that are left over.
+        page_size = HOME_NEWEST_MAX if page["sort"] == board.NEWEST else size - len(items)
+        page = board.articles(board_id=None, page_size=page_size, sort=page["sort"], cursor=page["next_cursor"])
         items += _outside(drills_id, page["items"])
-    page["items"] = items
-    return page
+    return first_page | {"items": items, "next_cursor": page["next_cursor"]}
+
+
+def _pinned(own: OwnWrites, page: ArticlePage, board_id: str | None) -> list[Article]:
+    """Return the pinned posts for a first page, with the visitor's own recent changes."""
+    listed = page.get("pinned", []) + page["items"]
+    return [item for item in _verified(own, own.complete_pinned(listed, board_id), listed, board_id) if item.get("pinned")]
+
+
+def _notices(pinned: list[Article]) -> list[Article]:
+    """Choose the home page's pinned posts from the boards in the menu: first those on which only staff write, then the newest."""
+    staff_only = {item["id"]: item["staff_only"] for item in board.boards.for_people()}
+    candidates = [item for item in pinned if item["board_id"] in staff_only]
+    return sorted(candidates, key=lambda item: (staff_only[item["board_id"]], int(item["id"])), reverse=True)[:HOME_PINNED]
+
+
+def _on_top(pinned: list[Article], items: list[Article]) -> list[Article]:
+    pinned_ids = {item["id"] for item in pinned}
+    return [item | {"is_on_top": True} for item in pinned] + [item for item in items if item["id"] not in pinned_ids]
 
 
 def _outside(board_id: str | None, items: list[Listed]) -> list[Listed]:
@@ -117,7 +144,8 @@ def _page_of_home(
         query = {"before": response["next_cursor"]} | ({"below": str(below)} if is_all_newer else {})
     else:
         return items, None
-    return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(query)}"
+    order = {} if response["sort"] == board.NEWEST else {"sort": response["sort"]}
+    return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(order | query)}"
 
 
 def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
@@ -175,10 +203,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     has_newest = sort == board.NEWEST and number == 1 and not cursor
     items = _with_own(own, page["items"], this_board["id"]) if has_newest else own.complete_items(page["items"], this_board["id"])
     if number == 1 and not cursor:  # The first page begins with the pinned posts.
-        pinned = own.complete_pinned(page.get("pinned", []) + page["items"], this_board["id"])
-        pinned = _verified(own, pinned, page.get("pinned", []) + page["items"], this_board["id"])
-        on_top = [item | {"is_on_top": True} for item in pinned if item.get("pinned")]
-        items = on_top + [item for item in items if not item.get("pinned")]
+        items = _on_top(_pinned(own, page, this_board["id"]), items)
     blocked = ids_blocked_by(user_of(request))
     items = _without(blocked, items)
     people.add_names(items, user_of(request))
