@@ -14,6 +14,7 @@ from urllib.parse import unquote
 from board_cli.services import SERVICES
 from model import routes
 from model.browser import Response
+from model.checks import eventually, expect
 from model.club import AUDIENCES, EVERYBODY, MEMBERS, Board, Club, Comment, Person, Post, Report, Upload
 from model.notifications import DECISION
 from model.run import PASSWORD, Run
@@ -247,9 +248,21 @@ class Steps:
         call = None if on_page else (service, "DELETE", f"{service}s/{text.id}?reason={reason}", None)
         if self.run.attempt(person, form, call, is_allowed=is_allowed) and person is not text.writer:
             self.run.notifications.decided(text, person, reason)
-            self.club.close_reports(text)
+            self._reports_close(text, person)
         self.run.touch(text)
         return on_page
+
+    def _reports_close(self, text: Post | Comment, staff: Person) -> None:
+        """After a decision through the REST API, web's worker closes them a moment later."""
+        notes = {report.note for report in self.club.reports if report.text is text}
+
+        def check() -> None:
+            queue = self.run.browser_of(staff).read("web", "/mod").whole
+            expect(not notes & self.run.checks.markers_in(queue), f"the reports {notes} are still open")
+
+        if notes:
+            eventually(check)
+        self.club.close_reports(text)
 
     # What members choose for themselves.
 
@@ -411,7 +424,7 @@ class Steps:
             call = kind, "PUT", path, {"reason": reason} | ({"board_id": board.id} if board else {})
         if run.attempt(person, form, call, is_allowed=is_allowed):
             run.notifications.decided(text, person, reason)
-            self.club.close_reports(text)
+            self._reports_close(text, person)
             run.touch(text)
         return is_allowed
 

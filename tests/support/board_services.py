@@ -226,7 +226,7 @@ class BoardServices:
                     for decision in self.decisions[asked.service]
                     if int(decision["id"]) < int(asked.query.get("cursor", 2**63))
                 ]
-                items = found[::-1][: int(asked.query["page_size"])]
+                items = found[::-1][: int(asked.query.get("page_size", 20))]
                 return {"items": items, "next_cursor": items[-1]["id"] if len(items) < len(found) else None}
             if asked.path.startswith("/v1/writers/") and (asked.method == "DELETE" or asked.service == "article"):
                 return self._of_writer(asked)

@@ -73,7 +73,11 @@ def test_keep_if_commented_deletes_an_article_only_if_nobody_else_has_commented(
     monkeypatch.setattr(withdrawing._neighbours, "get", get)
     written = client_of(5).post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
     path = f"/v1/articles/{written['id']}/text?keep=if_commented"
-    assert [client.delete(path).status_code for client in (client_of(7), client_of(6, staff=True), client_of(5))] == [403, 403, 204]
+    assert [client.delete(path).status_code for client in (client_of(7), client_of(6, staff=True), client_of(5))] == [
+        403,
+        403,
+        204,
+    ]
     assert list(Article.objects.values_list("title", "content")) == ([("[deleted]", "")] if stays else [])
 
 

@@ -94,7 +94,9 @@ def test_only_the_first_page_has_the_pinned_ones(post: History, feed: Feed, owne
     first = get("?board_id=1&page_size=1")
     assert (ids(first["items"]), first["next_cursor"], ids(first["pinned"])) == (["102"], "102", ["100"])
     assert first["pinned"][0]["content"] == "본문"
-    assert not any("pinned" in get(query) for query in ("?cursor=102", "?board_id=1&cursor=102", "?board_id=1&page=2", "?ids=100"))
+    assert not any(
+        "pinned" in get(query) for query in ("?cursor=102", "?board_id=1&cursor=102", "?board_id=1&page=2", "?ids=100")
+    )
     assert ids(get("?page_size=1")["pinned"]) == ids(get("?sort=active")["pinned"]) == ["100"]
     feed.deliver(post.pin())
     assert get("?board_id=1")["pinned"] == get("")["pinned"] == []

@@ -13,7 +13,7 @@ from board_rules.decisions.api import ReasonInput
 from board_rules.excerpts import excerpt
 from board_rules.posting import limits
 from board_rules.reading.policy import AUDIENCES
-from board_rules.reading.routes import scope_of
+from board_rules.reading.routes import credentials_of, scope_of
 from board_rules.text_limits import BOARD_DESCRIPTION_MAX
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
@@ -284,9 +284,7 @@ class ArticleView(APIView):
 
 
 class TextQuery(serializers.Serializer[Any]):
-    keep = serializers.ChoiceField(
-        ("always", "if_commented"), default="always", help_text="`if_commented` deletes it wholly unless others have commented."
-    )
+    keep = serializers.ChoiceField(("always", "if_commented"), default="always", help_text="Whether the empty article stays.")
 
 
 class TextView(APIView):
@@ -296,8 +294,7 @@ class TextView(APIView):
         if query_of(request, TextQuery)["keep"] == "always":
             services.article_empty(article_id=article_id, by=caller_of(request))
         else:
-            authorization = request.headers["Authorization"]
-            withdrawing.article_withdraw(article_id=article_id, by=caller_of(request), authorization=authorization)
+            withdrawing.article_withdraw(article_id=article_id, by=caller_of(request), authorization=credentials_of(request))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 

@@ -45,26 +45,18 @@ class ArticleLocked(APIException):
     default_code = "article_locked"
 
 
-def board_create(
-    *,
-    by: Caller,
-    slug: str,
-    name_ko: str,
-    name_en: str,
-    description: str = "",
-    staff_only: bool = False,
-    listed: bool = True,
-    reading: str = EVERYBODY,
-) -> Board:
-    """Create a board. Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken."""
+def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, reading: str = EVERYBODY, **fields: str | bool) -> Board:
+    """Create a board. `fields` are `description`, `staff_only` and `listed`.
+
+    Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken.
+    """
     if not by.is_staff:
         raise PermissionDenied("only staff may create boards")
     board_id = next_id()  # Before the transaction, or it could deadlock with a request that is renewing the generator's lease.
     try:
         with transaction.atomic():
             audiences.prepare_for(reading)  # `reading` is who may read. Raises if other services could miss a private board.
-            texts = {"slug": slug, "name_ko": name_ko, "name_en": name_en, "description": description}
-            board = Board.objects.create(id=board_id, staff_only=staff_only, listed=listed, reading=reading, **texts)
+            board = Board.objects.create(id=board_id, slug=slug, name_ko=name_ko, name_en=name_en, reading=reading, **fields)
             audiences.revise()  # Make the other services drop their cached copies of who may read what.
             return board
     except IntegrityError as error:

@@ -99,7 +99,7 @@ def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, ser
     pinned = [services.article(pinned=True)["id"] for _ in range(PINNED_MAX)]
     others = [services.article()["id"] for _ in range(40)]
     assert rows(guest, "/b/free") == [f"{post_id}*" for post_id in pinned[::-1]] + others[::-1]
-    assert "*" not in "".join(rows(guest, "/b/free?page=2") + rows(guest, "/"))
+    assert "*" not in "".join(rows(guest, "/b/free?page=2"))
     assert "Unpin one first" in join("olga", is_staff=True, language="en").post(f"/mod/article/{others[0]}", action="pin").text
 
 

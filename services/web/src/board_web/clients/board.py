@@ -83,10 +83,9 @@ def articles(
         if cursor is not None or page not in (None, 1):
             raise Unavailable("further pages need read-view")
         body: ArticlePage = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
-        items, pinned = (
-            [item | {"event": None, "comment_count": 0} for item in group] for group in (body["items"], body.get("pinned", []))
-        )
-        return {"items": items, "pinned": pinned, "next_cursor": None, "total": len(items), "sort": NEWEST, "lag_ms": 0}
+        for item in body["items"] + body.get("pinned", []):
+            item |= {"event": None, "comment_count": 0}
+        return body | {"next_cursor": None, "total": len(body["items"]), "sort": NEWEST, "lag_ms": 0}
 
     return _from_read_view(lambda: _listed(query | {"sort": sort, "page": page, "cursor": cursor}), newest)
 

@@ -111,11 +111,11 @@ def ask(
     return Response(found, response.headers)
 
 
-def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[Any]]:
+def pages_of(user: User | None, url: str, query: dict[str, Any], headers: dict[str, str] | None = None) -> Iterator[list[Any]]:
     """Yield the items of a paginated list, one page at a time. Raises Refused or Unavailable, like `ask`."""
     cursor = None
     while True:
-        page = ask("GET", url, user=user, query=query | {"cursor": cursor}).body
+        page = ask("GET", url, user=user, query=query | {"cursor": cursor}, headers=headers).body
         yield page["items"]
         if (cursor := page["next_cursor"]) is None:
             return

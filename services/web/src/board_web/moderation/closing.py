@@ -3,15 +3,18 @@
 import threading
 from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import chain
 
 from django.conf import settings
+from django.db.models import Min
 from django.utils import timezone
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
-from board_web.clients.http import Refused, ask
+from board_web.clients.http import Refused, pages_of
 from board_web.moderation import reports
+from board_web.moderation.models import Report
 
 INTERVAL_SECONDS = 2.0
 OVERLAP = timedelta(minutes=1)  # A decision gets its time before it is committed, so the log's end is read again.
@@ -29,23 +32,15 @@ class ReportCloser(LeaderPeriodic):
         return self._oldest is not None  # A new report wakes the worker.
 
     def run_once(self, stop: threading.Event) -> None:
-        self._oldest, began = reports.first_closable_time(), timezone.now()
+        self._oldest, began = Report.objects.filter(is_open=True).aggregate(at=Min("closable_from"))["at"], timezone.now()
         if self._oldest is None:
             return
         for url in (settings.ARTICLE_URL, settings.COMMENT_URL):
             with suppress(Refused, Unavailable):  # The next run catches up, and the other service need not wait for it.
-                _apply_log(url, since=max(self._oldest, self._read_until.get(url, self._oldest)))
+                since = max(self._oldest, self._read_until.get(url, self._oldest))
+                # The log begins with the newest decision. With the service key, it includes those on private boards.
+                for decision in chain.from_iterable(pages_of(None, f"{url}/v1/decisions", {}, service_key.headers())):
+                    if datetime.fromisoformat(decision["created_at"]) < since:
+                        break
+                    reports.close_for(decision)
                 self._read_until[url] = began - OVERLAP
-
-
-def _apply_log(url: str, *, since: datetime) -> None:
-    """Read a service's decisions from the newest back to `since`. The service key includes those on private boards."""
-    cursor = None
-    while True:
-        page = ask("GET", f"{url}/v1/decisions", query={"cursor": cursor, "page_size": 20}, headers=service_key.headers()).body
-        for decision in page["items"]:
-            if datetime.fromisoformat(decision["created_at"]) < since:
-                return
-            reports.close_for(decision)
-        if (cursor := page["next_cursor"]) is None:
-            return

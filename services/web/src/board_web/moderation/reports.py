@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 from board_events import user as types
@@ -189,7 +189,7 @@ def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
 
 @contextmanager
 def deciding(kind: Kind, subject_id: int, *, up_to: int | None = None) -> Iterator[None]:
-    """Wrap the request for a page's decision. If it succeeds, `close` the reports at once, and shield the rest from `close_for`."""
+    """Wrap the request for a page's decision. If it succeeds, `close` the reports, and keep `close_for` from the rest."""
     unseen = _open().none() if up_to is None else _open().filter(kind=kind, subject_id=subject_id, id__gt=up_to)
     unseen.update(closable_from=timezone.now() + REQUEST_TIME)  # The worker may read the decision before the response is here.
     yield
@@ -206,10 +206,6 @@ def close_for(decision: Mapping[str, Any]) -> None:
     condition &= Q(closable_from__lte=decision["created_at"])
     if _open().filter(condition).exists():  # Most decisions close nothing, and need no write.
         _close(condition)
-
-
-def first_closable_time() -> datetime | None:
-    return _open().order_by("closable_from").values_list("closable_from", flat=True).first()
 
 
 def close_about(writer: User) -> None:

@@ -24,9 +24,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
 from board_web.clients import writings
-from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
-from board_web.clients.schemas import Article
 from board_web.personal import export_files
 from board_web.pictures.removing import remove_files_of
 
@@ -100,36 +98,18 @@ def _round(departure: Departure) -> Iterator[None]:
         if step.has_more:
             yield
     for page in writings.articles(user):
-        commented_ids = _commented(user, page) if page else set()
         for article in page:
-            _remove_article(user, article["id"], keeps_comments=article["id"] in commented_ids)
+            _remove_article(user, article["id"])
             yield
     if not departure.is_done:  # Only until one round has succeeded.
         _delete_sessions(user)
 
 
-def _commented(user: User, articles: list[Article]) -> set[str]:
-    """Return the ids of the posts that have comments. Hidden ones count, because staff may restore them."""
-
-    def items(path: str, **query: str | int) -> list[Json]:
-        # The service key marks an internal call. Without it, a post that its author may no longer read has its count `withheld`.
-        response = ask("GET", f"{settings.COMMENT_URL}/v1/{path}", user=user, query=query, headers=service_key.headers())
-        return list(response.body["items"])
-
-    def has_comments(thread: Json) -> bool:
-        if thread["comment_count"] or thread.get("withheld"):  # If the count is unknown, assume that there are comments.
-            return True
-        # The count leaves out hidden comments, so list them if the thread has ever changed (its version is not 0).
-        return bool(thread["comment_version"] and items("comments", article_id=thread["article_id"], page_size=1))
-
-    threads = items("comment-counts", ids=",".join(article["id"] for article in articles))
-    return {thread["article_id"] for thread in threads if has_comments(thread)}
-
-
-def _remove_article(user: User, article_id: str, *, keeps_comments: bool) -> None:
-    url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}"
+def _remove_article(user: User, article_id: str) -> None:
+    url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text"
     try:
-        ask("DELETE", f"{url}/text" if keeps_comments else url, user=user)  # /text deletes only the title and the text.
+        # Without the service key, the comments of a post that its author may no longer read would be unknown.
+        ask("DELETE", url, user=user, query={"keep": "if_commented"}, headers=service_key.headers())
     except Refused as refusal:
         if refusal.status != HTTPStatus.NOT_FOUND:  # A 404 is fine: staff have deleted the post meanwhile.
             raise

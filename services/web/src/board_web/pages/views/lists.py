@@ -80,7 +80,6 @@ def home(request: HttpRequest) -> HttpResponse:
     leave_out(blocked, items or [], user_of(request))  # Recounts the new comments without those of blocked users.
     context = {
         "is_first": is_first,
-        "has_newest": is_first and sort == board.NEWEST,
         "sorts": HOME_SORTS,
         "sort": sort,
         "older": older,
