@@ -104,5 +104,13 @@ def test_one_click_quotes_a_comment(visitor, script):
         user.page.locator(".thread .prose p").first.evaluate(
             "p => getSelection().setBaseAndExtent(p.firstChild, 0, p.firstChild, 3)"
         )
-        user.page.get_by_role("link", name="인용").first.click()
+        user.page.locator(".thread").get_by_role("link", name="인용").first.click()
         expect(box).to_have_value(re.compile(r"\)\n> 아이젠\n\n$"))
+        # Of a selection from the post into a comment, each link quotes only the part in its own text.
+        user.page.locator(".thread .prose p").first.evaluate(
+            "p => getSelection().setBaseAndExtent(p.firstChild, 8, document.querySelector('h1'), 0)"
+        )
+        user.page.locator(".thread").get_by_role("link", name="인용").first.click()
+        expect(box).to_have_value(re.compile(r"\)\n> 아이젠을 꼭 챙\n\n$"))
+        user.page.locator("article").get_by_role("link", name="인용").click()
+        expect(box).to_have_value(re.compile(rf"> \[{name}\]\(/a/\d+\)\n> .+\n\n$"))

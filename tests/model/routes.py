@@ -81,6 +81,7 @@ def pattern_of(service: str, django_pattern: str) -> str:
 QUERIES = {
     "web /search": "?q={word}",
     "web /c/{comment_id}/reply": "?quote",
+    "web /a/{article_id}/comments": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
     "article /v1/articles": "?page_size=4",
     "read-view /v1/articles": "?page_size=4",
@@ -260,7 +261,7 @@ MAY_SHOW_TEXTS = {
         "web",
         """/a/{article_id}/edit /a/{article_id}/delete /a/{article_id}/notifications /c/{comment_id}/reply /c/{comment_id}/edit
         /c/{comment_id}/delete /report/article/{subject_id} /report/comment/{subject_id} /notifications/muted
-        /notifications/following""",
+        /notifications/following /a/{article_id}/comments""",
     ),
     "comment /v1/comments/states",
     *_routes("notification", "/v1/notifications /v1/notifications/all /v1/follows /v1/mutes /v1/mutes/{article_id}"),
@@ -274,7 +275,7 @@ WITHOUT_TEXTS = {
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
-        /a/{article_id}/like /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments /a/{article_id}/comments/new
+        /a/{article_id}/like /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
         /a/{article_id}/comments/latest /c/{comment_id} /c/{comment_id}/before /c/{comment_id}/below/{parent_id}
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss

@@ -4,11 +4,11 @@ A thread is shown in pages of COMMENTS comments. A `place` is a post's id and th
 for the first page). `board` is the client of the other services, and `Composer` handles a form's preview and its warnings.
 """
 
+import re
 from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 
-from board_rules import excerpts
 from board_rules.reading.policy import EVERYBODY
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
@@ -20,8 +20,8 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
-from board_web.clients.schemas import Comment, CommentPlace
-from board_web.markup.picture_addresses import escaped
+from board_web.clients.schemas import Article, Comment, CommentPlace
+from board_web.markup.quoting import quotation
 from board_web.moderation import subjects
 from board_web.moderation.models import Kind
 from board_web.pages import audiences, new_comments
@@ -41,6 +41,7 @@ from board_web.ui.signed_in import signed_in, user_of
 ALONE = "alone"
 LAST = "1"  # The value of `?deleted=` if the deleted comment was the last on its page.
 QUOTE, QUOTED_MAX = "quote", 500  # The query parameter that asks for a quotation, and its most characters.
+SELECTED_MAX = 3000  # A quoted selection leaves room for an answer in the comment.
 
 
 @require_safe
@@ -125,7 +126,11 @@ def _thread_address(article_id: int | str) -> str:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Post a comment, or a reply to the comment in the form's `parent_id`."""
+    """Post a comment, or a reply to the form's `parent_id`. A GET with `?quote` shows a form that quotes the post."""
+    if request.method != "POST" and QUOTE in request.GET:
+        people.add_names([article := board.article_source(article_id, user)])
+        form = _quoting_form(request, article, reverse("pages:article", args=[article_id]))
+        return form_page(request, "pages/reply.html", form, audience=audiences.of_post(article_id), article_id=article_id)
     if request.method != "POST":
         return see_other(_thread_address(article_id))
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
@@ -171,18 +176,18 @@ def reply(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     parent = board.comment(comment_id, user)
     people.add_names([parent])
     context = {"parent": parent, "parent_id": parent["id"], "article_id": parent["article_id"]}
-    form = CommentForm(initial={"content": _quotation(parent) if QUOTE in request.GET else ""})
+    form = _quoting_form(request, parent, reverse("pages:comment", args=[comment_id]))
     return form_page(request, "pages/reply.html", form, audience=audiences.of_post(parent["article_id"]), **context)
 
 
-def _quotation(comment: Comment) -> str:
-    """Return Markdown that quotes the beginning of a comment with its author, or nothing if it is hidden or deleted."""
-    if comment["deleted"] or comment.get("hidden_reason"):
-        return ""
-    lines = list(excerpts.lines_of(comment["content"]))
-    text = excerpts.shorten([line for line in lines if not line.is_quoted] or lines, QUOTED_MAX).strip()  # Avoids nested quotes.
-    author = f"[{escaped(comment['writer'])}]({reverse('pages:comment', args=[comment['id']])})"
-    return "".join(f"> {line}\n" for line in (author, *text.splitlines())) + "\n"
+def _quoting_form(request: HttpRequest, quoted: Article | Comment, address: str) -> CommentForm:
+    """Begin the text with the quotation that `?quote` asks for. Even staff and its author cannot quote a hidden text."""
+    if QUOTE not in request.GET or quoted.get("deleted") or quoted.get("hidden_reason"):
+        return CommentForm()
+    bounds = re.fullmatch("([0-9]{1,7})-([0-9]{1,7})", request.GET[QUOTE])  # `?quote=START-END` is a selection.
+    selection, limit = (range(*map(int, bounds.groups())), SELECTED_MAX) if bounds else (None, QUOTED_MAX)
+    text = quotation(quoted["content"], author=quoted["writer"], address=address, limit=limit, selection=selection)
+    return CommentForm(initial={"content": text})
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -61,25 +61,38 @@ addEventListener("click", (event) => {
   composer.scrollIntoView({ block: "nearest" });
 });
 
-// "Quote" does the same, and adds the quotation that its page begins with. Words that are selected in the comment replace the rest.
+// How many characters of the text precede a point, counted as in markup/quoting.py: no white space, and one for a picture or rule.
+function countBefore(text, node, offset) {
+  const range = new Range();
+  range.selectNodeContents(text);
+  // An end before the start collapses the range.
+  if (range.comparePoint(node, offset) <= 0) range.setEnd(node, offset);
+  const copy = range.cloneContents();
+  // The type and size on a file's card are not part of the text.
+  copy.querySelectorAll(".file .quiet").forEach((details) => details.remove());
+  return (copy.textContent.match(/[^\0- ]/gu)?.length ?? 0) + copy.querySelectorAll("img, hr").length;
+}
+
+// "Quote" does the same, and adds the quotation that its page begins with. Of a selection, only the part in this text counts.
 addEventListener("click", async (event) => {
   const link = event.target.closest?.("a.quote");
   if (!link || !composer || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
-  const [selection, text] = [getSelection(), link.closest("details").querySelector(".prose")];
-  const selected = text.contains(selection.anchorNode) && text.contains(selection.focusNode) ? selection.toString().trim() : "";
+  const [selection, text] = [getSelection(), link.closest("details, article").querySelector(".prose")];
+  const ends = selection.rangeCount ? ["anchor", "focus"] : [];
+  const [start, end] = ends.map((name) => countBefore(text, selection[`${name}Node`], selection[`${name}Offset`])).sort((a, b) => a - b);
+  const address = start < end ? `${link.href}=${start}-${end}` : link.href;
   const field = composer.elements.content;
   // A phone shows its keyboard only for a field that gets the focus during the click.
   bringTo(link);
   field.focus();
   try {
-    const page = new DOMParser().parseFromString(await (await fetch(link.href)).text(), "text/html");
-    const whole = page.querySelector("textarea[name=content]").value;
-    const quotation = selected && whole ? `${whole.split("\n")[0]}\n${selected.replace(/^/gm, "> ")}\n\n` : whole;
+    const page = new DOMParser().parseFromString(await (await fetch(address)).text(), "text/html");
+    const quotation = page.querySelector("textarea[name=content]").value;
     typeInto(field, field.value.trim() ? `\n\n${quotation}` : quotation, field.value.trimEnd().length, field.value.length);
     composer.scrollIntoView({ block: "nearest" });
   } catch {
-    location.assign(link.href);
+    location.assign(address);
   }
 });
 cancel?.addEventListener("click", takeBack);
