@@ -17,6 +17,7 @@ from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone
 from page_visitor import PASSWORD, Visitor, guest
+from servicekit.management.commands import load_rows
 
 __all__ = ["guest"]
 URL = "https://board.example.org"
@@ -47,6 +48,12 @@ def test_link_creates_one_staff_account_whatever_the_sign_up_mode(guest: Visitor
     assert use(second, link, "mina") == 403
     assert list(User.objects.values_list("name", "is_staff", "is_waiting")) == [("olga", True, False)]
     assert set_up.new_link() is None
+
+
+def test_a_restore_ends_the_link_that_the_backup_has(guest: Visitor) -> None:
+    link = new_link()
+    load_rows._after_restore()
+    assert use(guest, link) == 403 and use(guest, new_link()) == 303
 
 
 def test_the_key_is_neither_stored_nor_on_a_page(guest: Visitor) -> None:

@@ -8,6 +8,7 @@ class AccountsConfig(AppConfig):
     name = "board_web.accounts"
     label = "accounts"
     before_purge = ("board_web.accounts.erasing.wait_for_departures",)  # Runs before deleted data is erased from disk.
+    after_restore = ("board_web.accounts.set_up.end_restored_link",)
     worker_components = ("board_web.accounts.expiry.make_sweeper", "board_web.accounts.revoking.make_announcer")
 
     def ready(self) -> None:

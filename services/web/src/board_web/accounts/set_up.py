@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
+from django.db import connection
 from django.db.models import QuerySet
 from django.urls import reverse
 from servicekit.outbox.publishing import now, unit_of_work
@@ -55,6 +56,12 @@ def use_up(digest: str) -> None:
 
 def _unexpired(digest: str) -> QuerySet[SetUp]:
     return SetUp.objects.filter(digest=digest, expires_at__gt=now())
+
+
+def end_restored_link() -> None:
+    """Delete the link of a restored backup, because it may have been used since. An old backup does not have the table."""
+    if SetUp._meta.db_table in connection.introspection.table_names():
+        SetUp.objects.all().delete()
 
 
 def end_if_staff(*, instance: User, **signal: Any) -> None:
