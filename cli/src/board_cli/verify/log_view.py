@@ -21,7 +21,7 @@ from board_cli.verify.completeness import MARKS, Completeness
 TIMEOUT_SECONDS = 30.0
 BATCH = 1000
 BATCH_SECONDS = 0.1  # consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
-ZONE = ZoneInfo(os.environ.get("BOARD_ZONE", "Asia/Seoul"))
+ZONE = ZoneInfo(os.environ.get("BOARD_ZONE") or "Asia/Seoul")
 
 # After these events an article is in no list; a newer article.updated restores a hidden one.
 GONE_TYPES = ("article.deleted", "article.hidden")

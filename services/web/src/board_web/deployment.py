@@ -41,8 +41,10 @@ def absolute(request: HttpRequest | None, path: str) -> str:
     return iri_to_uri(f"{settings.PUBLIC_URL or settings.LOCAL_URL}{path}")
 
 
-def board_command() -> str:
-    """Return what the operator types before a subcommand such as `status`, which depends on the deployment."""
+def board_command(subcommand: str = "") -> str:
+    """Return what the operator types for a subcommand such as `status`, with the board's `--data`; or else only the program."""
+    if subcommand:
+        return f"{board_command()} {subcommand}{os.environ.get('BOARD_DATA_OPTION', '')}"
     if settings.HELM_RELEASE:
         return f"kubectl exec deploy/{settings.HELM_RELEASE}-commands -- board"
     return "docker compose run --rm board" if settings.COMPOSE_BROKERS else os.environ.get("BOARD_COMMAND") or "./board"

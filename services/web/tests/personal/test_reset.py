@@ -127,7 +127,7 @@ def test_a_link_lasts_24_hours_across_a_change_of_the_clocks(
     def set_clock(moment: datetime) -> None:
         monkeypatch.setattr(resetting, "datetime", SimpleNamespace(now=moment.astimezone))
 
-    settings.TIME_ZONE, user = "Europe/Berlin", User(id=1)
+    settings.BOARD_ZONE, user = "Europe/Berlin", User(id=1)
     set_clock(made_at)
     token = resetting.Tokens().make_token(user)
     for minutes, is_valid in ((-1, True), (1, False)):

@@ -4,10 +4,11 @@ A link's key is `<user id>-<token>`. It is in the query string, because request 
 """
 
 from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
 
+from django.conf import settings
 from django.contrib.auth.tokens import PasswordResetTokenGenerator
 from django.core.exceptions import PermissionDenied
-from django.utils import timezone
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
@@ -30,7 +31,7 @@ class Tokens(PasswordResetTokenGenerator):
 
     def _now(self) -> datetime:
         """Use standard time. With Django's local time, a link would last 23 or 25 hours across a daylight saving change."""
-        local = datetime.now(timezone.get_default_timezone())
+        local = datetime.now(ZoneInfo(settings.BOARD_ZONE))  # Not the site's zone, which staff can change meanwhile.
         return local.replace(tzinfo=None) - (local.dst() or timedelta())
 
 

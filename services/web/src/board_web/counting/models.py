@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from django.db import models
-from django.utils.timezone import localdate
+from servicekit.upkeep.republishing.tables import day_of
 
 
 class Views(models.Model):
@@ -24,7 +24,7 @@ class Views(models.Model):
     def change(self, count: int, time: datetime) -> None:
         """Set a new count and increment the version. During the first day, update the `first_day_*` fields too."""
         self.view_count, self.view_version = count, self.view_version + 1
-        if self.view_version == 1 or (self.first_day_at is not None and localdate(self.first_day_at) == localdate(time)):
+        if self.view_version == 1 or (self.first_day_at is not None and day_of(self.first_day_at) == day_of(time)):
             self.first_day_count, self.first_day_version, self.first_day_at = count, self.view_version, time
 
 

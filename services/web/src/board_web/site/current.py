@@ -1,6 +1,6 @@
-"""An in-process cache of the site's settings (name, rules, logo), so that pages need no query for them.
+"""An in-process cache of the site's settings (name, rules, logo, time zone), so that pages need no query for them.
 
-The web process loads it before serving, after each change, and once a minute to pick up the changes of other processes.
+The web process and the worker load it at their start, after each change, and once a minute for other processes' changes.
 """
 
 import logging
@@ -11,6 +11,7 @@ from django.db import Error, connection
 from django.db.models import Value
 from django.db.models.functions import Concat
 
+from board_web.site import zone
 from board_web.site.models import ONLY_ID, Site, Step
 
 log = logging.getLogger(__name__)
@@ -34,6 +35,7 @@ class Current:
             if any(getattr(found, field.attname) != getattr(known, field.attname) for field in Site._meta.concrete_fields):
                 self.site = found
                 self.revision += 1
+            zone.apply(found.zone)
             return self.site
 
     def save(self, *, name: str, tagline: str, rules: str) -> None:
@@ -70,3 +72,4 @@ class Current:
 
 
 current = Current()
+follow = current.follow  # For `worker_components`, which can name only attributes of a module.

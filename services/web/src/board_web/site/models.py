@@ -47,6 +47,7 @@ class Site(models.Model):
     # A small WebP file, and its hash, which is in its URL so that browsers notice a new logo. Both are empty without a logo.
     logo = models.BinaryField(default=b"", db_default=b"")
     logo_hash = models.CharField(max_length=16, default="", db_default="")
+    zone = models.CharField(max_length=100, default="", db_default="")  # Such as Europe/London; see `site.zone`.
     # The completed values of `Step`, with a space before each.
     saved_steps = models.CharField(max_length=100, default="", db_default="")
     hides_checklist = models.BooleanField(default=False, db_default=False)

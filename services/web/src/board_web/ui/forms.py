@@ -4,7 +4,8 @@ from typing import Any
 
 from board_rules.decisions.models import REASON_MAX
 from django import forms
-from django.utils.timezone import localtime
+from django.conf import settings
+from django.utils.timezone import get_current_timezone_name, localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 from servicekit.rest.normalizing import MARKS_MAX, TooManyMarks, nfc
@@ -15,6 +16,7 @@ from board_web.accounts.limits import TooMany
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.clients.http import Refused
 from board_web.markup.direction import one_line
+from board_web.site import zone
 
 REQUIRED = {  # By field name: the message for an empty field.
     "name": _("Enter a name."),
@@ -158,6 +160,18 @@ class EmailField(forms.EmailField):
             error_messages={"invalid": _("Enter an address such as name@example.org, or leave the field empty.")},
             widget=forms.EmailInput({"autocomplete": "email"}),
         )
+
+
+class ZoneField(forms.ChoiceField):
+    """The site's time zone, which BOARD_ZONE can fix. If a POST leaves it out, it is empty. `zone.js` proposes the browser's."""
+
+    def __init__(self) -> None:
+        name, is_fixed = get_current_timezone_name(), settings.ZONE_IS_FIXED
+        choices = [(choice, choice.replace("_", " ")) for choice in ([name] if is_fixed else zone.names())]
+        super().__init__(label=_("Time zone"), choices=choices, initial=name, required=False, disabled=is_fixed)
+        self.help_text = _("For pages, mails and digests. The days of popular posts follow the server’s setting BOARD_ZONE.")
+        if is_fixed:
+            self.help_text = _("It was chosen when the board was started, with BOARD_ZONE, so it cannot be changed here.")
 
 
 class LogInForm(Form):

@@ -1,4 +1,4 @@
-"""The page with the site's rules, and the staff form for its name, tagline, colour, logo and rules."""
+"""The page with the site's rules, and the staff form for its name, tagline, colour, logo, time zone and rules."""
 
 import hashlib
 from typing import Any
@@ -7,6 +7,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
+from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_safe
 
@@ -17,7 +18,7 @@ from board_web.pictures.receiving import require_whole
 from board_web.pictures.refusals import NotTaken
 from board_web.site.current import current
 from board_web.site.models import NAME_MAX, RULES_MAX, TAGLINE_MAX, Accent, Step
-from board_web.ui.forms import Form, TextField, WholeField
+from board_web.ui.forms import Form, TextField, WholeField, ZoneField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
@@ -31,7 +32,7 @@ ACCENT_NAMES = {
     Accent.INK: _("Ink"),
 }
 # Maps each form field that is stored unchanged to its database column.
-COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "content": "rules"}
+COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "content": "rules", "zone": "zone"}
 
 
 class SiteForm(Form):
@@ -49,10 +50,13 @@ class SiteForm(Form):
 def site_form(request: HttpRequest | None = None) -> SiteForm:
     """Build the form. Two page sections submit it, so a field that a POST leaves out keeps its stored value."""
     site = current.load()  # The site's settings row.
-    stored = {field: getattr(site, column) for field, column in COLUMNS.items()}
+    stored = {field: getattr(site, column) for field, column in COLUMNS.items()} | {"zone": get_current_timezone_name()}
     if request is None or request.method != "POST":
-        return SiteForm(initial=stored)
-    return SiteForm(stored | request.POST.dict(), request.FILES)
+        form = SiteForm(initial=stored)
+    else:
+        form = SiteForm(stored | request.POST.dict(), request.FILES)
+    form.fields["zone"] = ZoneField()
+    return form
 
 
 @require_safe
@@ -77,6 +81,8 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             if section == "look":
                 current.mark_saved(Step.LOOK)  # Ticks this step of the site's set-up checklist.
             return see_other(reverse("staff:settings", query={"saved": section}, fragment=section))
+    elif "logo" in request.FILES and "logo" not in form.errors:  # A page cannot fill in a file field.
+        form.add_error("logo", _("Nothing has been saved, so choose the logo again."))
     return form_page(request, "moderation/site.html", form)
 
 

@@ -4,13 +4,13 @@ Fragments that look the same for everybody are cached, so a list of 40 rows cost
 takes all that it shows as hashable arguments, so that they form the cache key. Times arrive as ISO 8601 strings.
 """
 
+import re
 from collections.abc import Iterator, Mapping
-from datetime import datetime
+from datetime import datetime, tzinfo
 from functools import lru_cache
 from typing import Any, NamedTuple
 
 from board_events.fields import COMMENT_TEXTS, POST_HEADINGS
-from board_lessons.text import PROGRAM
 from board_rules import excerpts
 from board_rules.mentions import MENTIONS_MAX
 from board_rules.reading.policy import EVERYBODY, STAFF
@@ -27,6 +27,7 @@ from django.utils.translation import gettext as _
 from board_web.accounts import admission
 from board_web.clients.reader import scope as reader_scope
 from board_web.clients.schemas import Article, Board, Comment
+from board_web.deployment import board_command
 from board_web.markup import direction
 from board_web.markup import markdown as texts
 from board_web.memoize import memoized
@@ -84,6 +85,7 @@ BOARD = ("id", "name_ko", "name_en", "reading")
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
 _ID_PLACEHOLDER = "COMMENT_ID"
 Shown = tuple[tuple[str, Any], ...]  # A dict's items as a hashable tuple.
+Year = tuple[int, tzinfo | None]  # The current year and the site's time zone, on which a formatted date depends.
 
 
 class _Reader(NamedTuple):
@@ -96,8 +98,8 @@ class _Reader(NamedTuple):
 
 @register.filter
 def as_called(text: str) -> str:
-    """Replace `./board` in the text by the command's real name, which is `board` in an installed release."""
-    return text.replace("./board", PROGRAM)
+    """Replace each `./board SUBCOMMAND` in the text by what the operator of this board has to type."""
+    return re.sub(r"\./board ([a-z-]+)", lambda found: board_command(found[1]), text)
 
 
 @register.simple_tag
@@ -113,7 +115,7 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
             "pages/_row.html",
             _hashable_fields(item, ROW),
             (
-                ("time", short_time(item["created_at"], now, language)),
+                ("time", short_time(item["created_at"], now, language, now.tzinfo)),
                 ("board", _hashable_fields(item["board"], BOARD) if with_boards and item["board"] else ()),
                 ("has_console", has_console),
             ),
@@ -141,7 +143,8 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
     ]
     comment_values = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
     reader_key = _Reader(reader.id if own_comments else None, reader.is_authenticated, reader.is_staff)
-    return _with_links_and_cards(_thread(comment_values, reader_key, is_closed, deleted, year=now.year, language=_language()))
+    year = now.year, now.tzinfo
+    return _with_links_and_cards(_thread(comment_values, reader_key, is_closed, deleted, year=year, language=_language()))
 
 
 def _with_links_and_cards(html: SafeString) -> SafeString:
@@ -151,7 +154,7 @@ def _with_links_and_cards(html: SafeString) -> SafeString:
 
 @memoized(THREADS_BYTES)
 def _thread(
-    comment_values: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
+    comment_values: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: Year, language: str
 ) -> SafeString:
     """Render the thread. `comment_values` has a tuple for each comment: its rounded age, and then its IN_THREAD fields."""
 
@@ -228,7 +231,7 @@ def _this_minute() -> datetime:
 
 
 @lru_cache(CACHE_ENTRIES)
-def short_time(text: str, now: datetime, language: str) -> SafeString:
+def short_time(text: str, now: datetime, language: str, zone: tzinfo | None = None) -> SafeString:
     """Format a time for a list: as an age during the first day, and then as a date. There is no room for a time zone."""
     time = _local(text)
     seconds = int(now.timestamp() - time.timestamp())
@@ -245,14 +248,14 @@ def short_time(text: str, now: datetime, language: str) -> SafeString:
 
 @register.simple_tag
 def short(text: str) -> SafeString:
-    return short_time(text, _this_minute(), _language())
+    return short_time(text, _this_minute(), _language(), timezone.get_current_timezone())
 
 
 @register.simple_tag
 def ago(text: str) -> SafeString:
     """Format a time as minutes or hours ago, or after a day as a date."""
     now = timezone.localtime()
-    return _ago(text, _age(text, now), now.year, _language())
+    return _ago(text, _age(text, now), (now.year, now.tzinfo), _language())
 
 
 def _age(text: str, now: datetime) -> int:
@@ -262,7 +265,7 @@ def _age(text: str, now: datetime) -> int:
 
 
 @lru_cache(CACHE_ENTRIES)
-def _ago(text: str, seconds: int, year: int, language: str) -> SafeString:
+def _ago(text: str, seconds: int, year: Year, language: str) -> SafeString:
     """Format the time `text`, whose age is `seconds`. The current `year` and `language` only serve as part of the cache key."""
     time = _local(text)
     if seconds < MINUTE:

@@ -10,12 +10,14 @@ from datetime import date, timedelta
 from typing import TypeVar
 from urllib.parse import urlencode
 
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
 from servicekit.rest.fields import ID_MAX, parse_id
+from servicekit.upkeep.republishing.tables import day_of
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
@@ -300,7 +302,7 @@ def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: Use
 @require_safe
 @cached_for_guests
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
-    today = timezone.localdate()
+    today = day_of(timezone.now())  # The popular service counts days in BOARD_ZONE, which may not be the site's zone.
     try:
         chosen_day = today if day is None else date.fromisoformat(day)
     except ValueError as error:
@@ -313,4 +315,5 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     for item in items:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
         item["sum"] = "+".join(map(str, points))  # Shows how the score adds up.
-    return render(request, "pages/popular.html", {"items": items, "days": days, "shown": chosen_day, "today": today})
+    context = {"items": items, "days": days, "shown": chosen_day, "today": today, "zone": settings.BOARD_ZONE}
+    return render(request, "pages/popular.html", context)

@@ -15,7 +15,8 @@ from servicekit.rest.problems import BadInput
 from board_web.accounts import services, set_up
 from board_web.deployment import board_command
 from board_web.pages.forms import SignUpForm
-from board_web.ui.forms import explain
+from board_web.site.current import current
+from board_web.ui.forms import ZoneField, explain
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import user_of
 
@@ -35,7 +36,7 @@ def show(request: HttpRequest) -> HttpResponse:
     try:
         return _create_account(request, request.session.get(SESSION_KEY, ""))
     except set_up.InvalidLink:
-        context = {"has_staff": set_up.has_staff(), "command": board_command()}
+        context = {"has_staff": set_up.has_staff(), "command": board_command("setup-link")}
         return render(request, "pages/set_up_invalid.html", context, status=HTTPStatus.FORBIDDEN)
 
 
@@ -44,6 +45,7 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
     if not set_up.is_valid(digest):
         raise set_up.InvalidLink
     form = SignUpForm(request.POST or None)
+    form.fields["zone"] = ZoneField()
     if form.is_valid():
         typed = form.cleaned_data
         try:
@@ -55,6 +57,7 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
         except ValidationError as error:
             form.add_error("password", error)
         else:
+            current.change(zone=typed["zone"] or current.site.zone)
             del request.session[SESSION_KEY]
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
             return see_other(reverse("staff:overview"))
