@@ -18,6 +18,24 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
+def test_saving_one_setting_keeps_what_was_typed_in_the_others(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+    staff = visitor(language="en")
+    board.must("token", staff.join(), "--staff", "--existing")
+    page = staff.open("/mod/settings")
+    page.locator("#rules textarea").fill("Be kind")
+    page.get_by_label("Mail password").fill("not for the storage")
+    page.locator("#mail [name=host]").fill("smtp.example.org")
+    assert "not for the storage" not in page.evaluate("JSON.stringify(sessionStorage)")
+    page.locator("#look").get_by_role("button", name="Save").click()
+    expect(page.locator("#look")).to_contain_text("have been saved")
+    expect(page.locator("#rules textarea")).to_have_value("Be kind")
+    expect(page.locator("#mail [name=host]")).to_have_value("smtp.example.org")
+    page.locator("#mail").get_by_role("button", name="Undo these changes").click()
+    page.reload()
+    expect(page.get_by_text("not saved yet")).to_have_count(1)
+    expect(page.locator("#mail [name=host]")).to_have_value("")
+
+
 def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     member, spammer, staff = visitor(), visitor(script=False), visitor(script=False, width=360)
     # The staff account signs up first, because a site's first account becomes staff in any case.
