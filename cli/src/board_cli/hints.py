@@ -19,11 +19,15 @@ _options: dict[str, str] = {}  # Maps a command to the text that follows its nam
 _HINT = re.compile(rf"(?<![\w./-])(?<!\bthe )(?<!\bthis )(?<!\ba ){re.escape(PROGRAM)} ([a-z-]+)(?![\w-]|(?: [\w-]+)* --data )")
 
 
+def data_option(data: Path) -> str:
+    """Return the option, with a leading space, that a command needs for this directory. The default directory needs none."""
+    return "" if data == default_data().expanduser().resolve() else f" --data {shlex.quote(str(data))}"
+
+
 @contextmanager
 def naming(data: Path, commands: Collection[str]) -> Iterator[None]:
     """During the block, hints of these commands name the directory `data`. So does a CliError that leaves the block."""
-    if data != default_data().expanduser().resolve():
-        _options.update(dict.fromkeys(commands, f" --data {shlex.quote(str(data))}"))
+    _options.update(dict.fromkeys(commands, data_option(data)))
     try:
         yield
     except CliError as error:

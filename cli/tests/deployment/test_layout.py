@@ -101,6 +101,12 @@ def test_console_is_open_to_everybody_by_default_only_without_a_proxy(monkeypatc
     assert layout.service_env(SERVICES["web"])["BOARD_CONSOLE"] == "staff"
 
 
+def test_web_gets_the_data_option_for_its_commands(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("BOARD_DATA", str(tmp_path))  # The default directory.
+    assert Layout(tmp_path.resolve()).service_env(SERVICES["web"])["BOARD_DATA_OPTION"] == ""
+    assert Layout(tmp_path / "my club").service_env(SERVICES["web"])["BOARD_DATA_OPTION"] == f" --data '{tmp_path / 'my club'}'"
+
+
 def test_data_directory_may_contain_special_characters() -> None:
     """The name has a comma, which separates directories in `log.dirs`, and characters that end the path of a URL."""
     layout = Layout(Path("/내 자료, #1 100%?"))

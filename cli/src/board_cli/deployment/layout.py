@@ -16,6 +16,7 @@ from board_cli.deployment.inherited import inherited
 from board_cli.deployment.membership import Membership, stored
 from board_cli.deployment.preloaded import BROKER_MODULES
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, DIRECTORY, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
+from board_cli.hints import data_option
 from board_cli.installation import PROGRAM, tinykraft, valkey_server
 from board_cli.services import SERVICES, Service
 
@@ -297,6 +298,7 @@ class Layout:
         if service.keys:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
             settings["BOARD_COMMAND"] = PROGRAM
+            settings["BOARD_DATA_OPTION"] = data_option(self.data)  # For the commands that pages suggest.
             settings["BOARD_DATA"] = str(self.data)
             if replaying := [f"{other.group}={self.url(other)}" for other in SERVICES.values() if other.replays]:
                 settings["BOARD_REPLAYING"] = ",".join(replaying)

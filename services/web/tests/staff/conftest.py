@@ -7,6 +7,8 @@ import pytest
 from board_web.clients import board
 from board_web.site.current import current
 from board_web.site.models import Site
+from board_web.staff import health_parts
+from board_web.staff.health_findings import Finding, State
 from page_visitor import Visitor, guest, join, pytest_generate_tests
 
 __all__ = ["guest", "join", "pytest_generate_tests"]
@@ -28,5 +30,11 @@ def policy(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 @pytest.fixture
-def staff(join: Callable[..., Visitor], policy: dict[str, Any]) -> Visitor:
+def _parts_respond(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave out the overview's check of the other services, which test_system.py covers."""
+    monkeypatch.setattr(health_parts, "parts", lambda seconds: Finding(State.WELL, ""))
+
+
+@pytest.fixture
+def staff(join: Callable[..., Visitor], policy: dict[str, Any], _parts_respond: None) -> Visitor:
     return join("olga", is_staff=True, language="en")

@@ -4,8 +4,8 @@
 `post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
 backend services, and `services.article()` adds a post (an "article" in code). `current` caches the site's settings.
 
-The checklist has five steps, which begin with "Choose" (the name), "Decide" (who reads and joins), "Make" (boards), "Invite"
-(members), and one for mail. Applicants are new accounts that wait for approval.
+The checklist has six steps, which begin with "Choose" (the name), "Decide" (who reads and joins), "Make" (boards), "Invite"
+(members), and those for mail and backups. Applicants are new accounts that wait for approval.
 """
 
 import re
@@ -20,6 +20,8 @@ from board_web.accounts.models import User
 from board_web.mail import smtp
 from board_web.moderation import reports
 from board_web.site.current import current
+from board_web.staff import health_notes
+from board_web.staff.health_findings import Finding, State
 from django.apps import apps
 from django.db import connection
 from page_visitor import Visitor
@@ -38,7 +40,7 @@ def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monk
     admission.invite(by=None, makes_staff=True)
     staff.post("/mod/settings", mode="club")
     staff.post("/mod/site", content="Be kind")
-    assert staff.post("/mod/site", site_name="").status == 422 and "0 of 5 done" in staff.get(PAGE).text
+    assert staff.post("/mod/site", site_name="").status == 422 and "0 of 6 done" in staff.get(PAGE).text
     for _ in range(2):
         # Saving who may read and join completes "Decide", even if nothing changes.
         staff.post("/mod/reading", reading="everybody", mode="open")
@@ -53,7 +55,9 @@ def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monk
     monkeypatch.setattr(smtp, "is_configured", lambda: True)
     assert completed_steps(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
     monkeypatch.setattr(smtp, "is_tested", lambda: True)
-    assert "Your board is ready 5 of 5 done" in staff.get(PAGE).text
+    assert "5 of 6 done" in staff.get(PAGE).text
+    monkeypatch.setattr(health_notes, "backup", lambda: Finding(State.WELL, ""))
+    assert "Your board is ready 6 of 6 done" in staff.get(PAGE).text
 
 
 def test_creating_a_board_completes_its_checklist_step(staff: Visitor) -> None:

@@ -71,6 +71,10 @@ def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Vi
     assert guest.client.get(path).status_code == 404 and not current.load().logo
 
 
+def test_a_refused_form_asks_for_its_logo_again(staff: Visitor) -> None:
+    assert "choose the logo again" in staff.post("/mod/site", "/rules", site_name="", logo=png(10, 10)).text
+
+
 def test_reading_and_sign_up_settings_are_saved_by_one_form(staff: Visitor, policy: dict[str, Any]) -> None:
     # The form sends an empty hidden `approval` before the checkbox, so that "unchecked" differs from "not in this form".
     assert staff.post("/mod/reading", PAGE, reading="members", mode="invitation", approval=["", "on"]).status == 303
@@ -92,6 +96,7 @@ def test_environment_variables_are_shown_and_override_the_form(staff: Visitor, p
         f"{variable} sets this" in page.text
         for variable in ("BOARD_READING=members", "BOARD_SIGN_UP=invitation", "BOARD_MODE=club")
     )
+    assert "If they suit you, just press Save." in page.text
     refused = staff.post("/mod/reading", PAGE, reading="everybody", mode="open")
     assert refused.status == 422 and checked_radios(refused.html) == ["members", "invitation"]
     refused = staff.post(PAGE, mode="learner")
@@ -128,7 +133,7 @@ def test_page_works_while_the_article_service_is_down(staff: Visitor, monkeypatc
 
 
 @pytest.mark.full
-@pytest.mark.usefixtures("policy")
+@pytest.mark.usefixtures("policy", "_parts_respond")
 @pytest.mark.parametrize("language", ["en", "ko"])
 def test_a_clubs_staff_pages_have_no_technical_words(
     join: Callable[..., Visitor], services: BoardServices, language: str

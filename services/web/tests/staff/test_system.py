@@ -9,6 +9,7 @@ and leaves `notes` about the last backup and purge, which this page reads.
 import json
 import os
 import shutil
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -63,8 +64,8 @@ def page_text(
     settings: Any,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
-) -> Callable[[], str]:
-    """Return a function that reads the page's text. The board is healthy unless the test changes that."""
+) -> Callable[..., str]:
+    """Return a function that reads the text of this or another page. The board is healthy unless the test changes that."""
     settings.DATA_DIRECTORY = str(tmp_path)
     settings.VALKEY_URL = server.url
     settings.NOTIFICATION_URL = f"{services.url}/bell"
@@ -80,7 +81,7 @@ def page_text(
     notes.note_purge(tmp_path)
     notes.note_backup(tmp_path, is_complete=True)
     staff = join("olga", is_staff=True, language="en")
-    return lambda: " ".join(staff.get("/mod/system").text.split())
+    return lambda path="/mod/system": " ".join(staff.get(path).text.split())
 
 
 def test_only_staff_can_open_the_system_page(join: Callable[..., Visitor], guest: Visitor) -> None:
@@ -105,6 +106,36 @@ def test_missing_or_old_backup_needs_attention(page_text: Callable[[], str], tmp
     (tmp_path / "notes" / "backup.json").write_text(content)
     text = page_text()
     assert expected in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
+
+
+def test_the_overview_shows_what_needs_attention(
+    page_text: Callable[..., str], tmp_path: Path, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("board_web.staff.overview.WAIT_SECONDS", health_parts.DEADLINE_SECONDS)  # For a busy machine.
+    text = page_text("/mod/overview")
+    assert "Nothing is waiting" in text and "Completed: Back up" in text
+    (tmp_path / "notes" / "backup.json").unlink()
+    services.down.add("comment")
+    text = page_text("/mod/overview")
+    assert "No backup is on record." in text and "Not responding: Comments." in text
+    assert "Nothing is waiting" not in text and "Completed: Back up" not in text and "are free" not in text
+
+
+def test_the_overview_does_not_wait_for_a_part_that_hangs(page_text: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
+    released = threading.Event()
+    monkeypatch.setattr(health_parts, "check_valkey", lambda: released.wait(30))
+    monkeypatch.setattr("board_web.staff.overview.WAIT_SECONDS", 0.05)
+    try:
+        assert "A part of the board is slow to respond." in page_text("/mod/overview")
+    finally:
+        released.set()
+
+
+def test_commands_name_the_data_directory(page_text: Callable[..., str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_DATA_OPTION", " --data /srv/club")
+    shutil.rmtree(tmp_path / "notes")
+    assert "./board backup --data /srv/club ~/board-" in page_text() and "./board purge --data /srv/club" in page_text()
+    assert "./board seed --data /srv/club" in page_text("/")
 
 
 def test_incomplete_backup_is_reported(page_text: Callable[[], str], tmp_path: Path) -> None:

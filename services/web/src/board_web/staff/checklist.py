@@ -8,6 +8,8 @@ from django.utils.translation import gettext as _
 from board_web.accounts import admission
 from board_web.mail import smtp
 from board_web.site.models import Site, Step
+from board_web.staff import health_notes
+from board_web.staff.health_findings import State
 
 
 class Item(NamedTuple):
@@ -26,10 +28,12 @@ def items(site: Site) -> list[Item]:
     mail_hint = _("For password resets and notifications.")
     if smtp.is_configured() and not smtp.is_tested():
         mail_hint = _("Send a test message to see that it works.")
+    has_backup = health_notes.backup().state == State.WELL
     return [
         Item(_("Choose a name and a look"), _("Name, logo and colour."), section("look"), Step.LOOK in saved),
         Item(_("Decide who reads and who joins"), _("Keep it open, or for members."), section("access"), Step.ACCESS in saved),
         Item(_("Make your boards"), _("One for each subject."), section("boards"), Step.BOARDS in saved),
         Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
         Item(_("Invite your members"), _("One link can be for a whole group."), reverse("pages:admission"), has_invited),
+        Item(_("Back up your board"), _("Keep a copy on another machine."), reverse("staff:system"), has_backup),
     ]

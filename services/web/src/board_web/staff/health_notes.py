@@ -46,7 +46,7 @@ def _shown(moment: float) -> dict[str, str]:
 
 
 def backup() -> Finding:
-    command = f"{board_command()} backup ~/board-$(date +%F).zip"
+    command = f"{board_command('backup')} ~/board-$(date +%F).zip"
     if settings.HELM_RELEASE or settings.COMPOSE_BROKERS:  # In a container, stream the archive out; -T turns the terminal off.
         command = f"(umask 077; {board_command().replace(' --rm ', ' --rm -T ')} backup - > board-$(date +%F).zip)"
     advice = _("Make one with this command, and keep the file on another machine. The manual shows how to do that every night.")
@@ -61,12 +61,12 @@ def backup() -> Finding:
     if not is_complete:
         text = _("The backup of %(time)s lacks pictures or files that the board has lost.") % _shown(at)
         advice = _("Keep your older backups, which may have them. This command names the files:")
-        return Finding(State.NEEDS_ATTENTION, text, advice, f"{board_command()} verify")
+        return Finding(State.NEEDS_ATTENTION, text, advice, board_command("verify"))
     return Finding(State.WELL, _("The last backup was made at %(time)s.") % _shown(at))
 
 
 def purge() -> Finding:
-    advice, command = _("This command erases it now, or says why it cannot:"), f"{board_command()} purge"
+    advice, command = _("This command erases it now, or says why it cannot:"), board_command("purge")
     if (note := _read("purge", "erased_until", "failed_at", "overdue_at")) is None:
         return Finding(State.UNKNOWN, _("It is not known when deleted content was last erased."), advice, command)
     erased_until, failed_at, overdue_at = note  # Unix times; 0 where there is none.

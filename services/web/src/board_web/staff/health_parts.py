@@ -39,13 +39,14 @@ SERVICES = {
 }
 
 
-def parts() -> Finding:
-    """Return a finding that names the parts of the board that do not respond, in terms that members know."""
+def parts(seconds: float | None = None) -> Finding:
+    """Return a finding that names the parts of the board that do not respond, in members' terms. `seconds` shortens the wait."""
     readiness = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in SERVICES}
     outboxes = [http.part(partial(board.outbox, url)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
     valkey, snapshot_future = http.part(check_valkey), http.part(_snapshot)
     futures: list[Future[Any]] = [*readiness.values(), *outboxes, valkey, snapshot_future]
-    wait(futures, DEADLINE_SECONDS)
+    if wait(futures, seconds or DEADLINE_SECONDS).not_done and seconds:  # After a shorter wait, a part may only be slow.
+        return Finding(State.NEEDS_ATTENTION, _("A part of the board is slow to respond."))
 
     snapshot = _result(snapshot_future)
     silent_services = {name for name, future in readiness.items() if _result(future) is None} | _without_workers(snapshot)
@@ -60,10 +61,10 @@ def parts() -> Finding:
 
     advice = _("Reload this page in a minute. If it says the same, this command names the cause:")
     if texts:
-        return Finding(State.NEEDS_ATTENTION, " ".join(texts), advice, f"{board_command()} status")
+        return Finding(State.NEEDS_ATTENTION, " ".join(texts), advice, board_command("status"))
     if snapshot is None or not _is_complete(snapshot):
         text = _("The pages respond, but it is not known whether the work in the background goes on.")
-        return Finding(State.UNKNOWN, text, advice, f"{board_command()} status")
+        return Finding(State.UNKNOWN, text, advice, board_command("status"))
     return Finding(State.WELL, _("Every part of the board responds."))
 
 

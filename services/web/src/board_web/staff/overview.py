@@ -1,4 +1,4 @@
-"""The front page of the staff area: the set-up checklist, the oldest open reports, and the invitation form."""
+"""The front page of the staff area: what needs attention, the set-up checklist, the oldest reports, and the invitation form."""
 
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
@@ -11,11 +11,13 @@ from board_web.moderation.views.staff import cards_of
 from board_web.pages.views.admission import InvitationForm
 from board_web.site.current import current
 from board_web.site.models import Step
-from board_web.staff import checklist
+from board_web.staff import checklist, system
+from board_web.staff.health_findings import State
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
 CASES = 2  # How many reported posts or comments are shown. A case is all open reports about one of them.
+WAIT_SECONDS = 0.8  # How long a service that hangs can delay the page.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -32,6 +34,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     site = current.load()  # The site's settings, fresh from the database.
     steps = [] if site.hides_checklist else checklist.items(site)
     context = {
+        "problems": [row for row in system.checks(WAIT_SECONDS) if row[1].state == State.NEEDS_ATTENTION],
         "steps": steps,
         "done": sum(step.is_done for step in steps),
         "next_step": next((step for step in steps if not step.is_done), None),

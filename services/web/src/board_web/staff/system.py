@@ -18,17 +18,21 @@ from board_web.staff.health_findings import Finding, State
 from board_web.ui.signed_in import for_staff
 
 
-@require_safe
-@for_staff
-def show(request: HttpRequest, user: User) -> HttpResponse:
-    rows = [
-        (_("Parts of the board"), health_parts.parts()),
+def checks(seconds: float | None = None) -> list[tuple[str, Finding]]:
+    """Return the title and finding of each row but that of the reports. `seconds` shortens the wait for the services."""
+    return [
+        (_("Parts of the board"), health_parts.parts(seconds)),
         (_("Backup"), health_notes.backup()),
         (_("Waiting mail"), _mail()),
         (_("Purge of deleted content"), health_notes.purge()),
         (_("Free disk space"), health_notes.disk()),
-        (_("Open reports"), _reports()),
     ]
+
+
+@require_safe
+@for_staff
+def show(request: HttpRequest, user: User) -> HttpResponse:
+    rows = [*checks(), (_("Open reports"), _reports())]
     states = [finding.state for title, finding in rows]
     context = {"rows": rows, "attention_count": states.count(State.NEEDS_ATTENTION), "has_unknown": State.UNKNOWN in states}
     return render(request, "staff/system.html", context)

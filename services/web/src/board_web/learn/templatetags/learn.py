@@ -9,7 +9,7 @@ from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
 
-from board_web.deployment import board_command
+from board_web.pages.templatetags.board import as_called
 
 register = template.Library()
 
@@ -34,7 +34,7 @@ def facts(outcome: dict[str, Any]) -> list[str]:
 
 @register.filter
 def cleaned_up(outcome: dict[str, Any]) -> list[str]:
-    return cleaning_up(outcome["facts"], get_language() or "ko", board_command())
+    return [as_called(line) for line in cleaning_up(outcome["facts"], get_language() or "ko", "./board")]
 
 
 @register.filter
