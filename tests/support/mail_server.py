@@ -3,7 +3,7 @@
 import email
 import email.policy
 import ssl
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
@@ -49,6 +49,8 @@ class MailServer:
         # The reply to each command that is refused. With `refused_text`, only the mails that have it are.
         self.refusals: dict[str, str] = {}
         self.refused_text = ""
+        # Gets the connection after a mail is stored, and returns the reply. It can be slow, or hang up.
+        self.after_data: Callable[[Any], Awaitable[str]] | None = None
 
     def _refusal(self, command: str, content: bytes = b"") -> str | None:
         return self.refusals.get(command) if self.refused_text.encode() in content or not self.refused_text else None
@@ -74,7 +76,7 @@ class MailServer:
             return refusal
         self.received.append(envelope.original_content)
         self.texts.append(text_of(email.message_from_bytes(envelope.original_content, policy=email.policy.default)))
-        return "250 OK"
+        return await self.after_data(server) if self.after_data else "250 OK"
 
     def _log_in(self, server: Any, session: Any, envelope: Any, mechanism: str, given: Any) -> AuthResult:
         self.passwords.append(given.password.decode())

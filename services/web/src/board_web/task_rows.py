@@ -7,6 +7,7 @@ duplicate, late or restored task does nothing. A row whose task was lost or dead
 import logging
 import uuid
 from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Generic, TypeVar
@@ -19,6 +20,7 @@ from servicekit.outbox.tasks import enqueue
 log = logging.getLogger(__name__)
 # The pause before a retry is a quarter of the time since the request, within these bounds: an exponential back-off.
 PAUSE_MIN, PAUSE_MAX = timedelta(seconds=2), timedelta(minutes=10)
+running = ContextVar("running", default="")  # Names the row that this thread works on, in the same way at every attempt.
 
 
 class TaskRow(models.Model):
@@ -89,11 +91,14 @@ class Kind(Generic[E]):
         if age > self.timeout:
             log.error("%s is given up: it has not succeeded within %s", self.task, self.timeout)
             return None, None
+        token = running.set(f"{self.task} {row.pk} {row.created_at.timestamp()}")
         try:
             self.work(row)
         except Exception as error:  # noqa: BLE001 - Celery would log a traceback, which could contain personal data
             log.error("%s, will retry", error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}")
             return pause_after(age), error.failure if isinstance(error, TryAgain) else None
+        finally:
+            running.reset(token)
         return None, None
 
     def renew(self, **conditions: datetime) -> int:

@@ -13,6 +13,7 @@ whether the server in use has accepted a test message. `server.up()` runs the te
 `password_of_server` is the SMTP password, and leaving it empty means "keep the stored one".
 """
 
+import asyncio
 import logging
 import socket
 import threading
@@ -291,3 +292,9 @@ def test_sender_variable_applies_to_the_stored_server(chair: Chair, settings: An
     settings.DEFAULT_FROM_EMAIL = smtp.sender()
     assert "BOARD_MAIL_FROM" in chair.visitor.get(chair.save().location).text
     assert b"From: given@example.org" in chair.server.received[0]
+
+
+def test_a_server_that_is_slow_to_confirm_can_be_saved(chair: Chair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(mailer, "TEST_SECONDS", 1.0)
+    chair.server.after_data = lambda server: asyncio.sleep(5, "250 OK")
+    assert chair.save().status == 303 and smtp.is_tested() and len(chair.server.texts) == 1

@@ -14,7 +14,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
 from board_web.mail import mail_status, smtp, subscriptions
-from board_web.mail.models import Frequency, MailItem, Subscription
+from board_web.mail.models import Frequency, MailItem, SentMail, Subscription
 from board_web.mail.notification_mail import AGE_MAX, begin_batch
 from board_web.notifications import service
 
@@ -29,7 +29,7 @@ class MailCollector(LeaderPeriodic):
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
         # Old items are deleted only after AGE_MAX, when their notifications are too old to be mailed again.
-        self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at"})
+        self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at", SentMail: "waits_until"})
         self._problem: str | None = None
         self._has_server = False
 

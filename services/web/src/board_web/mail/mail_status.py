@@ -1,6 +1,10 @@
 """Reports why outgoing mail is stuck, for `./board status` and the staff's health page."""
 
-from board_web.mail.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail
+from datetime import timedelta
+
+from servicekit.outbox.publishing import now
+
+from board_web.mail.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail, SentMail
 
 
 def problem() -> str | None:
@@ -16,3 +20,8 @@ def failure() -> str | None:
     )
     latest = first.union(*others, all=True).order_by("-due_at").first()
     return str(latest[1]) if latest else None
+
+
+def has_unconfirmed() -> bool:
+    """Return whether a mail of the last 24 hours was handed to the server, which then neither confirmed nor refused it."""
+    return SentMail.objects.filter(is_confirmed=False, waits_until__range=(now() - timedelta(days=1), now())).exists()

@@ -1,12 +1,16 @@
 """Builds the board's mails and sends them through the operator's SMTP server. It never logs an e-mail address."""
 
+import hashlib
 import logging
 import quopri
 import smtplib
 import socket
 import sys
+import uuid
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from datetime import timedelta
 from email.errors import MessageError
 from email.header import Header
 from email.utils import make_msgid
@@ -17,20 +21,24 @@ from urllib.parse import urlsplit
 from django.conf import settings
 from django.core.mail import DNS_NAME, EmailMessage, EmailMultiAlternatives
 from django.core.mail.backends.smtp import EmailBackend
+from django.db import DatabaseError
 from django.utils.encoding import punycode
+from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import task_rows
 from board_web.accounts.models import User
 from board_web.mail import mail_html, smtp, smtp_replies
+from board_web.mail.models import SentMail
 from board_web.mail.smtp import URL_VARIABLE
 from board_web.mail.smtp_replies import PERMANENT
 from board_web.markup.direction import one_line
 from board_web.site.current import current
 
-__all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "message_id"]
+__all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "key_of", "message_id"]
 log = logging.getLogger(__name__)
 LINE_MAX = 998  # The longest line of a mail (RFC 5322, 2.1.1).
 TEST_SECONDS = 20.0  # How long staff wait for a test message at most.
+REPLY_SECONDS, CONFIRMATION_SECONDS = 60, 600  # For a reply, and for that to the final dot (RFC 5321, 4.5.3.2.6).
 if sys.platform == "darwin":  # Django looks up this machine's name before its first mail, which can take 35 s there.
     DNS_NAME._fqdn = punycode(socket.gethostname())
 
@@ -60,6 +68,9 @@ class _Backend(EmailBackend):
     """An SMTP backend that greets with the public host name. Django's often says `localhost`, which spam filters penalize."""
 
     _newest: smtplib.SMTP | None = None  # The latest connection, for `abort`.
+    timeouts = REPLY_SECONDS, CONFIRMATION_SECONDS
+    before_text: Callable[[], None] | None = None  # Runs just before a mail's text is sent.
+    is_handed_over = False  # Whether the server has been sent the whole mail, and so may deliver it.
 
     @property
     def connection_class(self) -> Any:
@@ -70,6 +81,17 @@ class _Backend(EmailBackend):
                 # Register first, so that `abort` can interrupt the base constructor, which waits for the server's greeting.
                 backend._newest = self
                 super().__init__(*address, **options | {"local_hostname": _host_name()})
+
+            def send(self, data: str | bytes) -> None:
+                is_text = isinstance(data, bytes)  # smtplib sends commands as str, and the text with its final dot as bytes.
+                if is_text and backend.before_text is not None:
+                    backend.before_text()
+                super().send(data)
+                backend.is_handed_over |= is_text
+
+            def getreply(self) -> Any:
+                self.sock.settimeout(backend.timeouts[backend.is_handed_over])
+                return super().getreply()
 
         return Connection
 
@@ -128,9 +150,17 @@ def send_test(server: smtp.Server, message: EmailMessage) -> None:
     executor = ThreadPoolExecutor(1, "test-mail")
     try:
         executor.submit(send).result(TEST_SECONDS)
+    except TimeoutError:
+        if not backend.is_handed_over:  # A server that is only slow to confirm works.
+            raise
     finally:
         backend.abort()
         executor.shutdown(wait=False)
+
+
+def key_of(user: User, cause: str) -> str:
+    """Return the key of a `SentMail`. It is a hash, because the row outlives a deleted account by some days."""
+    return hashlib.sha256(f"{user.id} {cause}".encode()).hexdigest()
 
 
 class Mailer:
@@ -140,6 +170,8 @@ class Mailer:
         server = smtp.load()  # From the environment (`settings.SMTP`) or stored by staff; None if mail is off.
         self._backend = _Backend(**(settings.SMTP or server.arguments())) if server is not None else None
         self._sender = server.sender if server is not None else ""
+        if self._backend is not None and not task_rows.running.get():  # Outside a task, somebody is waiting for a page.
+            self._backend.timeouts = smtp.TIMEOUT_SECONDS, smtp.TIMEOUT_SECONDS
 
     def __enter__(self) -> Self:
         return self
@@ -151,11 +183,13 @@ class Mailer:
         # Errors on closing are ignored, because the mails that the server has accepted are sent anyway.
         with suppress(OSError):
             if self._backend is not None:
+                self._backend.is_handed_over = False
                 self._backend.close()
 
-    def send(self, what: str, user: User, message: EmailMessage) -> None:
-        """Send a mail, which the log calls `what`. A permanent rejection of the recipient is logged and not raised.
+    def send(self, what: str, user: User, message: EmailMessage, causes: Collection[str] = ()) -> bool:
+        """Send a mail, which the log calls `what`. A permanent rejection of the recipient is logged, and returns False.
 
+        An account gets one mail at most for each of `causes`, or without them for this `what` and the running task's row.
         Raises Deferred if the server has deferred this mail, and task_rows.TryAgain if it accepts none at present.
         """
         failure_text = (
@@ -164,7 +198,15 @@ class Mailer:
         if self._backend is None:
             cause = f"mail is off or paused at /mod/mail, or the worker lacks {URL_VARIABLE}"
             raise task_rows.TryAgain(f"{failure_text}: {cause}", cause)
-        message.from_email = self._sender
+        row = task_rows.running.get() if user.id else ""
+        keys = [key_of(user, cause) for cause in causes or [f"{what} {row or uuid.uuid4()}"]]
+        sent = SentMail.objects.filter(key__in=keys)
+        if waits := list(sent.values_list("waits_until", flat=True)):
+            if len(waits) < len(keys) or max(waits) > now():
+                raise Deferred(f"the {what} for user {user.id} waits for the server's reply to an earlier attempt")
+            return True
+        message.from_email, recorded = self._sender, list[SentMail]()
+        self._backend.is_handed_over, self._backend.before_text = False, lambda: recorded.extend(self._record(keys))
         credentials = self._backend.username or "", self._backend.password or ""
         try:
             self._backend.open()
@@ -176,7 +218,16 @@ class Mailer:
         try:
             self._backend.send_messages([message])
         except OSError as error:
+            is_in_doubt = self._backend.is_handed_over and not smtp_replies.is_refusal(error)
+            with unit_of_work():
+                if is_in_doubt:
+                    sent.update(waits_until=now())
+                elif recorded:
+                    sent.delete()
             self._close()  # The server may have hung up or be in mid-transaction, so the next mail reconnects.
+            if is_in_doubt:
+                log.warning("the server has not confirmed the %s for user %d, which is not sent again", what, user.id)
+                return True
             cause = smtp_replies.describe(error, *credentials)
             concerns_recipient = smtp_replies.concerns_recipient(error)
             if not (concerns_recipient and smtp_replies.is_permanent(error)):
@@ -187,3 +238,17 @@ class Mailer:
             log.error("%s: the address cannot be written in a mail", failure_text)
         else:
             log.info("sent a %s to user %d", what, user.id)
+            with unit_of_work():
+                sent.update(waits_until=now(), is_confirmed=True)
+            return True
+        return False
+
+    def _record(self, keys: list[str]) -> list[SentMail]:
+        waits_until = now() + timedelta(seconds=CONFIRMATION_SECONDS)
+        try:
+            with unit_of_work():
+                return SentMail.objects.bulk_create(SentMail(key, waits_until) for key in keys)
+        except DatabaseError as error:  # Such as a duplicate key, because another attempt was faster.
+            cast("_Backend", self._backend).abort()  # The server would take QUIT for a line of the text.
+            self._close()
+            raise Deferred(f"a mail could not be recorded ({type(error).__name__})") from None

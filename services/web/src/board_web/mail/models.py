@@ -38,6 +38,7 @@ class Subscription(models.Model):
     # The secret in unsubscribe links. It is stored rather than signed, so that old links outlive a change of the board's keys.
     unsubscribe_key = models.CharField(max_length=32, unique=True)
     since = models.DateTimeField()  # Notifications from before this time are not mailed.
+    is_limited = models.BooleanField(default=False, db_default=False)  # To staff notices, replies and mentions.
 
     class Meta:
         app_label = "personal"
@@ -101,6 +102,18 @@ class MailBatch(TaskRow):
     class Meta:
         app_label = "personal"
         db_table = "mail_batch"
+
+
+class SentMail(models.Model):
+    """Written just before the server gets a mail's text, so that no retry sends it again. A refusal deletes it (ADR 0139)."""
+
+    key = models.CharField(max_length=64, primary_key=True)  # From `mailer.key_of`.
+    waits_until = models.DateTimeField(db_index=True)  # When the wait for the server's reply ends, or has ended.
+    is_confirmed = models.BooleanField(default=False)
+
+    class Meta:
+        app_label = "personal"
+        db_table = "sent_mail"
 
 
 class MailServer(models.Model):

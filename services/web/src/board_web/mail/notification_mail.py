@@ -3,7 +3,7 @@
 A queued notification is a `MailItem`, identified by its `cause`: the key of the event behind it. A member's `Subscription` asks
 for mail at once or for a daily digest. Bulk mail (digests, events with many recipients) and personal mail have separate batches.
 The content is fetched with the recipient's token just before each mail, so it has only what is still unread, not deleted, and
-readable by them. A mail is sent twice if the worker dies just after the mail server has accepted it.
+readable by them.
 """
 
 import logging
@@ -19,7 +19,7 @@ from servicekit.rest.problems import Unavailable
 from board_web import task_rows
 from board_web.clients.http import Refused
 from board_web.mail import mailer
-from board_web.mail.models import Frequency, MailBatch, MailItem, Subscription
+from board_web.mail.models import Frequency, MailBatch, MailItem, SentMail, Subscription
 from board_web.notifications import service
 
 if TYPE_CHECKING:
@@ -95,7 +95,10 @@ class _Sending:
             causes = set(ordered_causes)  # Shrinks as the mails are handled.
             _unsent_items(subscription, causes).update(due_at=now() + CLAIM)
         try:
-            mails = _mails(subscription, causes) if causes and subscription.is_active else []
+            # A task that was stopped while it waited for the server has left items that are sent, but not marked so.
+            keys = {mailer.key_of(subscription.user, cause): cause for cause in causes}
+            unsent = causes - {keys[row.key] for row in SentMail.objects.filter(key__in=keys, waits_until__lte=now())}
+            mails = _mails(subscription, unsent) if unsent and subscription.is_active else []
             # Drop the items that no mail covers, such as those read or deleted meanwhile. Send the rest in queue order.
             _update_unsent(subscription, causes.difference(*(mail.causes for mail in mails)), due_at=None)
             mails.sort(key=lambda mail: min(map(ordered_causes.index, mail.causes)))
@@ -115,7 +118,7 @@ class _Sending:
             _update_unsent(subscription, mail.causes, due_at=now())
             return
         try:
-            self._server.send("notification mail", subscription.user, mail.message)
+            self._server.send("notification mail", subscription.user, mail.message, mail.causes)
         except mailer.Deferred as error:
             self.refused += 1
             oldest = _unsent_items(subscription, mail.causes).aggregate(at=Min("at"))["at"] or now()

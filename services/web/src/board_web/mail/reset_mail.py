@@ -1,7 +1,7 @@
 """Sends password reset links by e-mail, from a Celery task.
 
 Every request writes one row and enqueues one task, so neither the response nor its timing reveals whether an account exists. The
-task retries for a day. A mail is sent twice if the worker dies just after the mail server has accepted it.
+task retries for a day.
 """
 
 import logging

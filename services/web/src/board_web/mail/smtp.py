@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
 PORTS = {STARTTLS: 587, TLS: 465, PLAIN: 25}
-TIMEOUT_SECONDS = 10  # The timeout for connecting, and for each response of the server.
+TIMEOUT_SECONDS = 10  # The timeout for connecting. `mailer` has those for the replies.
 _has_stored = False  # Whether the last `load` of this process has found a stored server.
 
 

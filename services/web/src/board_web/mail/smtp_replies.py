@@ -45,6 +45,10 @@ def _reply(error: Exception) -> tuple[int, str]:
     return 0, str(error)
 
 
+def is_refusal(error: Exception) -> bool:
+    return _reply(error)[0] in _REFUSALS
+
+
 def is_permanent(error: Exception) -> bool:
     return _reply(error)[0] >= PERMANENT
 

@@ -49,6 +49,9 @@ def _mail() -> Finding:
         return Finding(State.NEEDS_ATTENTION, text, link=link)
     if in_use is None:
         return Finding(State.WELL, _("No mail server is set up, so the board sends no mail."), link=link)
+    if mail_status.has_unconfirmed():
+        text = _("In the last 24 hours the mail server got a mail, but did not confirm it. It has probably been delivered.")
+        return Finding(State.NEEDS_ATTENTION, text, _("It is not sent again. If this happens often, tell your mail provider."))
     return Finding(State.WELL, _("No mail is waiting because of an error."))
 
 
