@@ -88,6 +88,11 @@ def test_allowed_variables_are_inherited(monkeypatch: pytest.MonkeyPatch) -> Non
         assert wanted.items() <= spec.env.items(), spec.name
 
 
+def test_trusted_certificates_reach_the_services_by_their_absolute_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", "relay.pem")
+    assert {spec.env["SSL_CERT_FILE"] for spec in Layout(Path("/data")).processes()} == {str(Path.cwd() / "relay.pem")}
+
+
 def test_console_is_open_to_everybody_by_default_only_without_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     """The console is the web page that shows the Kafka cluster. A reverse proxy suggests that strangers can reach it."""
     monkeypatch.delenv("BOARD_PROXY", raising=False)

@@ -5,6 +5,7 @@ ALLOWED_HOSTS and DJANGO_SECRET_KEY keep their defaults: the board listens only 
 """
 
 import os
+from pathlib import Path
 
 NAMES = frozenset(
     {
@@ -22,4 +23,6 @@ PREFIXES = ("BOARD_", "LC_", "OTEL_")
 
 def inherited() -> dict[str, str]:
     """Return the variables of this process that its children get."""
-    return {name: value for name, value in os.environ.items() if name in NAMES or name.startswith(PREFIXES)}
+    # OpenSSL's trusted certificates, as for a private mail relay. The processes run in another directory.
+    trusted = {"SSL_CERT_FILE": str(Path(path).absolute())} if (path := os.environ.get("SSL_CERT_FILE")) else {}
+    return trusted | {name: value for name, value in os.environ.items() if name in NAMES or name.startswith(PREFIXES)}

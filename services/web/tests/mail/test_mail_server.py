@@ -14,6 +14,8 @@ whether the server in use has accepted a test message. `server.up()` runs the te
 """
 
 import asyncio
+import email
+import email.policy
 import logging
 import socket
 import threading
@@ -298,3 +300,13 @@ def test_a_server_that_is_slow_to_confirm_can_be_saved(chair: Chair, monkeypatch
     monkeypatch.setattr(mailer, "TEST_SECONDS", 1.0)
     chair.server.after_data = lambda server: asyncio.sleep(5, "250 OK")
     assert chair.save().status == 303 and smtp.is_tested() and len(chair.server.texts) == 1
+
+
+def test_the_senders_name_is_everything_before_the_address(chair: Chair) -> None:
+    for name in ("Fell, Dale & Co", "한빛 산악회(서울)", "[Club] staff", 'The "A" team: a\\b <3', '"A" & "B"', "산@서울, 등산"):
+        assert chair.save(sender=f"{name} <club@example.org>").status == 303
+        message = email.message_from_bytes(chair.server.received[-1], policy=email.policy.default)
+        assert [(sender.display_name, sender.addr_spec) for sender in message["From"].addresses] == [(name, "club@example.org")]
+        # The form shows the stored header, which must stay the same when it is saved again.
+        assert smtp.from_header(smtp.load().sender) == smtp.load().sender
+    assert smtp.from_header("club@example.org (Club)") == "Club <club@example.org>"

@@ -6,6 +6,7 @@ Error messages never contain the password. `settings.py` imports this module, so
 
 import base64
 import os
+import re
 from dataclasses import astuple, dataclass, field, replace
 from email.errors import MessageError
 from email.headerregistry import Address
@@ -84,8 +85,12 @@ def sender() -> str:
 
 
 def from_header(text: str) -> str:
-    """Return `address` or `Name <address>` as a From header, or an empty string if the text is neither."""
-    name, address = parseaddr(text)
+    """Return `address` or `Name <address>` as a From header, or an empty string if the text is neither.
+
+    Everything before the last `<` is the name as typed, unless it is one quoted string, as in a header.
+    """
+    typed = re.fullmatch(r'(?!"(?:[^"\\]|\\.)*"\s*<)(.*)<([^<>]*)>', text.strip())
+    name, address = (typed[1].strip(), typed[2].strip()) if typed else parseaddr(text)
     try:
         return str(Address(name, addr_spec=address or "@"))
     except (ValueError, IndexError, MessageError):
