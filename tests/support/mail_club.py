@@ -40,7 +40,7 @@ class Club(MailServer):
         self.posts, self.comments = {}, {}  # By id, as the article and comment services would return them.
         self.subjects = {}  # Cause -> (post id, comment id or None).
 
-    def notify(self, cause: str) -> None:
+    def notify(self, cause: str, kind: str = "thread") -> None:
         """Queue a notification and run the collector. An unknown cause gets a comment (댓글) on a post titled "<cause> 제목"."""
         if cause not in self.subjects:
             post = str(1000 + len(self.subjects))
@@ -49,6 +49,7 @@ class Club(MailServer):
             self.comments[post] = {"id": post, "content": "**댓글**", "hidden_reason": ""}
         self.queue.append(
             {"id": "1", "user_id": self.member.id, "cause": cause, "created_at": format_time(now()), "is_bulk": False}
+            | {"kind": kind}
         )
         make_mail_collector().run_once(threading.Event())
 

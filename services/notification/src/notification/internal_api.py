@@ -47,6 +47,7 @@ class QueuedOutput(serializers.Serializer[Any]):
     id = IdField()
     user_id = IdField(source="recipient_id")
     cause = serializers.CharField()
+    kind = serializers.CharField()
     created_at = TimeField(source="at")
     is_bulk = serializers.SerializerMethodField()
 

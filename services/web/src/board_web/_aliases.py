@@ -176,7 +176,7 @@ ALIASES = {
     "board_web.personal.export_files:KEPT": "board_web.personal.export_files:RETENTION",
     "board_web.personal.export_files:PATIENCE": "board_web.personal.export_files:RETRY_TIMEOUT",
     "board_web.mail.reset_mail:PATIENCE": "board_web.mail.reset_mail:RETRY_TIMEOUT",
-    "board_web.personal.forms:SubscriptionForm": "board_web.mail.views:SubscriptionForm",
+    "board_web.personal.forms:SubscriptionForm": "board_web.mail.forms:SubscriptionForm",
     "board_web.personal.models:ApprovalMail": "board_web.mail.models:ApprovalMail",
     "board_web.personal.models:ConfirmationMail": "board_web.mail.models:ConfirmationMail",
     "board_web.personal.models:Frequency": "board_web.mail.models:Frequency",

@@ -78,11 +78,7 @@ TEMPLATES = [
             "loaders": [("django.template.loaders.cached.Loader", ["board_web.ui.template_loader.Loader"])],
             "builtins": ["board_web.ui.reversing"],
             "libraries": {"i18n": "board_web.ui.translating"},
-            "context_processors": [
-                "board_web.ui.context.page",
-                "board_web.console.access.console",
-                "board_web.mail.context.mail",
-            ],
+            "context_processors": ["board_web.ui.context.page", "board_web.console.access.console", "board_web.mail.views.page"],
         },
     }
 ]

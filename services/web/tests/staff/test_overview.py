@@ -24,7 +24,7 @@ from board_web.staff import health_notes
 from board_web.staff.health_findings import Finding, State
 from django.apps import apps
 from django.db import connection
-from page_visitor import Visitor
+from page_visitor import PASSWORD, Visitor
 
 PAGE = "/mod/overview"
 Join = Callable[..., Visitor]
@@ -55,9 +55,12 @@ def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monk
     monkeypatch.setattr(smtp, "is_configured", lambda: True)
     assert completed_steps(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
     monkeypatch.setattr(smtp, "is_tested", lambda: True)
-    assert "5 of 6 done" in staff.get(PAGE).text
+    # Once there is mail, the chair is asked for an address too.
+    assert "5 of 7 done" in staff.get(PAGE).text and 'href="/settings/email" aria-current' in staff.get(PAGE).html
+    staff.post("/settings/email", email="chair@example.org", password=PASSWORD)
+    assert "6 of 7 done" in staff.get(PAGE).text
     monkeypatch.setattr(health_notes, "backup", lambda: Finding(State.WELL, ""))
-    assert "Your board is ready 6 of 6 done" in staff.get(PAGE).text
+    assert "Your board is ready 7 of 7 done" in staff.get(PAGE).text
 
 
 def test_creating_a_board_completes_its_checklist_step(staff: Visitor) -> None:

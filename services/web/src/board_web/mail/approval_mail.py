@@ -1,4 +1,4 @@
-"""Mails an applicant that staff have approved their account. The address is unconfirmed: confirming it needs a log-in."""
+"""Mails an applicant that staff have approved their account. The address need not be confirmed."""
 
 from datetime import timedelta
 
@@ -19,7 +19,7 @@ RETRY_TIMEOUT = timedelta(days=3)
 def note_language(user: User, **_: object) -> None:
     """Signal handler: remember the language in which the applicant signed up, for their mail."""
     if user.email:  # The language is stored in a subscription to notification mail, here one that sends nothing.
-        subscriptions.choose(user, frequency=Frequency.NEVER, language=translation.get_language() or settings.LANGUAGE_CODE)
+        subscriptions.choose(user, frequency=Frequency.NEVER)
 
 
 def begin(user: User, **_: object) -> None:

@@ -19,6 +19,7 @@ from board_web.mail.notification_mail import AGE_MAX, begin_batch
 from board_web.notifications import service
 
 INTERVAL_SECONDS = 2.0
+LIMITED_KINDS = ("notice", "comment", "reply", "mention")  # A "comment" is a reply to the member's own post.
 
 
 class MailCollector(LeaderPeriodic):
@@ -61,7 +62,9 @@ def _store(notifications: list[Json]) -> None:
     items = []
     for notification in notifications:
         subscription, at = subscribers.get(int(notification["user_id"])), datetime.fromisoformat(notification["created_at"])
-        if subscription is not None and subscription.is_active and at >= max(subscription.since, now() - AGE_MAX):
+        if subscription is None or (subscription.is_limited and notification.get("kind") not in LIMITED_KINDS):
+            continue
+        if subscription.is_active and at >= max(subscription.since, now() - AGE_MAX):
             due_at = subscriptions.next_mail_at(subscription.frequency)
             is_bulk = notification["is_bulk"] or subscription.frequency == Frequency.DAILY
             items.append(MailItem(subscription=subscription, cause=notification["cause"], at=at, is_bulk=is_bulk, due_at=due_at))

@@ -85,10 +85,8 @@ def sender() -> str:
 
 
 def from_header(text: str) -> str:
-    """Return `address` or `Name <address>` as a From header, or an empty string if the text is neither.
-
-    Everything before the last `<` is the name as typed, unless it is one quoted string, as in a header.
-    """
+    """Return `address` or `Name <address>` as a From header, or an empty string if the text is neither."""
+    # Everything before the last `<` is the name as typed, unless it is one quoted string, as in a header.
     typed = re.fullmatch(r'(?!"(?:[^"\\]|\\.)*"\s*<)(.*)<([^<>]*)>', text.strip())
     name, address = (typed[1].strip(), typed[2].strip()) if typed else parseaddr(text)
     try:

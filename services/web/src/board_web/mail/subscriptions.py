@@ -29,6 +29,12 @@ def subscription_of(user: User) -> Subscription | None:
     return Subscription.objects.filter(user=user).select_related("user").first()
 
 
+def lacks_address(user: User) -> bool:
+    """Return whether to ask this member for an address, or to confirm it. Choosing no mail ends the question."""
+    found = subscription_of(user)
+    return not user.email if found is None else found.frequency != Frequency.NEVER and not found.is_confirmed
+
+
 def next_mail_at(frequency: str) -> datetime | None:
     """Return when a notification that arrives now is mailed, or None for never. Digests follow the board's time zone."""
     if frequency != Frequency.DAILY:
@@ -37,7 +43,7 @@ def next_mail_at(frequency: str) -> datetime | None:
     return today if today > now() else today + timedelta(days=1)
 
 
-def choose(user: User, *, frequency: str, language: str) -> Subscription:
+def choose(user: User, *, frequency: str, language: str = "", is_limited: bool | None = None) -> Subscription:
     """Store how often a member gets mail and in which language, and reschedule their queued notifications (`MailItem`)."""
     with unit_of_work():
         defaults = {"frequency": Frequency.NEVER, "unsubscribe_key": secrets.token_hex(16), "since": now()}
@@ -46,7 +52,9 @@ def choose(user: User, *, frequency: str, language: str) -> Subscription:
             subscription.since = now()  # Notifications from the time without a subscription are not mailed.
         if subscription.frequency != frequency:
             MailItem.objects.filter(subscription=subscription, due_at__isnull=False).update(due_at=next_mail_at(frequency))
-        subscription.frequency, subscription.language = frequency, language
+        subscription.frequency = frequency
+        subscription.language = language or translation.get_language() or settings.LANGUAGE_CODE
+        subscription.is_limited = subscription.is_limited if is_limited is None else is_limited
         subscription.save()
     return subscription
 
@@ -116,7 +124,7 @@ def confirm(user: User) -> None:
         return
     with unit_of_work():
         if subscription_of(user) is None:
-            choose(user, frequency=Frequency.NEVER, language=translation.get_language() or settings.LANGUAGE_CODE)
+            choose(user, frequency=Frequency.NEVER)
         Subscription.objects.filter(user=user).exclude(confirmed_email=user.email).update(confirmed_email=user.email, since=now())
         address_confirmed.send(User, user=user)
 

@@ -6,12 +6,10 @@ The links in mails need no log-in. A GET changes nothing, because mail programs 
 import re
 from http import HTTPStatus
 
-from django import forms
-from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
-from django.utils.translation import get_language, gettext_lazy
+from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.cache import never_cache
 from django.views.decorators.csrf import csrf_exempt
@@ -20,26 +18,19 @@ from django.views.decorators.http import require_http_methods
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.mail import subscriptions
+from board_web.mail import smtp, subscriptions
+from board_web.mail.forms import SubscriptionForm
 from board_web.mail.models import Frequency, Subscription
 from board_web.mail.server_form import ServerForm
-from board_web.ui.forms import Form
 from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, signed_in
 
 
-class SubscriptionForm(Form):
-    frequency = forms.ChoiceField(
-        label=gettext_lazy("Send e-mail"),
-        choices=[
-            (Frequency.AT_ONCE, gettext_lazy("At once")),
-            (Frequency.DAILY, gettext_lazy("Once a day, at 8:00")),
-            (Frequency.NEVER, gettext_lazy("Never")),
-        ],
-        help_text=gettext_lazy("What you have already read on the board is not sent."),
-    )
-    language = forms.ChoiceField(label=gettext_lazy("Language"), choices=settings.LANGUAGES)
+def page(request: HttpRequest) -> dict[str, object]:
+    """The context processor for all pages. Only a template that uses `lacks_address` calls it, and so makes its query."""
+    user, is_on = request.user, smtp.is_configured()
+    return {"sends_mail": is_on, "lacks_address": lambda: is_on and user.is_authenticated and subscriptions.lacks_address(user)}
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -47,14 +38,15 @@ class SubscriptionForm(Form):
 def choose(request: HttpRequest, user: User) -> HttpResponse:
     """The form for the frequency and language of mail. Saving it sends a confirmation link if the address is unconfirmed."""
     current = subscriptions.subscription_of(user) or Subscription(frequency=Frequency.NEVER, language=get_language())
-    form = SubscriptionForm(request.POST or None, initial={"frequency": current.frequency, "language": current.language})
+    form = SubscriptionForm(request.POST or None, initial=vars(current))
     if form.is_valid():
         try:
             is_sent = subscriptions.ask_to_confirm(subscriptions.choose(user, **form.cleaned_data))
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
-            return see_other(f"{request.path}?{'sent' if is_sent else 'saved'}=1")
+            result = f"{request.path}?{'sent' if is_sent else 'saved'}=1"
+            return see_other(reverse("pages:home") if "home" in request.GET else result)
     return form_page(request, "mail/mail.html", form, is_confirmed=current.is_confirmed)
 
 

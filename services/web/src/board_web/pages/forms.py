@@ -15,6 +15,7 @@ from board_web.accounts import services
 from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
 from board_web.mail import smtp
+from board_web.mail.forms import offer
 from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 
@@ -53,7 +54,7 @@ class SignUpForm(Form):
         super().__init__(*args, **options)
         # A board that sends no mail has no use for an address.
         if smtp.is_configured():
-            self.fields["email"] = EmailField()
+            self.fields["email"], self.fields["frequency"] = EmailField(), offer()
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]

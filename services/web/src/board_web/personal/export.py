@@ -192,7 +192,7 @@ def _visits(user: User) -> Iterator[Json]:
 
 def _mail(user: User) -> Iterator[Json]:
     if (subscription := subscription_of(user)) is not None:
-        yield {"frequency": subscription.frequency, "language": subscription.language, "is_confirmed": subscription.is_confirmed}
+        yield {name: getattr(subscription, name) for name in ("frequency", "is_limited", "language", "is_confirmed")}
 
 
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:

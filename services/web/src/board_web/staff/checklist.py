@@ -6,6 +6,7 @@ from django.urls import reverse
 from django.utils.translation import gettext as _
 
 from board_web.accounts import admission
+from board_web.accounts.models import User
 from board_web.mail import smtp
 from board_web.site.models import Site, Step
 from board_web.staff import health_notes
@@ -19,7 +20,7 @@ class Item(NamedTuple):
     is_done: bool
 
 
-def items(site: Site) -> list[Item]:
+def items(site: Site, user: User | None = None) -> list[Item]:
     def section(name: str) -> str:
         return reverse("staff:settings", query={"at": name}, fragment=name)
 
@@ -29,11 +30,13 @@ def items(site: Site) -> list[Item]:
     if smtp.is_configured() and not smtp.is_tested():
         mail_hint = _("Send a test message to see that it works.")
     has_backup = health_notes.backup().state == State.WELL
+    own_address = _("Add your own e-mail address"), _("For a forgotten password."), reverse("personal:change-email")
     return [
         Item(_("Choose a name and a look"), _("Name, logo and colour."), section("look"), Step.LOOK in saved),
         Item(_("Decide who reads and who joins"), _("Keep it open, or for members."), section("access"), Step.ACCESS in saved),
         Item(_("Make your boards"), _("One for each subject."), section("boards"), Step.BOARDS in saved),
         Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
+        *([Item(*own_address, bool(user.email))] if user is not None and smtp.is_configured() else []),
         Item(_("Invite your members"), _("One link can be for a whole group."), reverse("pages:admission"), has_invited),
         Item(_("Back up your board"), _("Keep a copy on another machine."), reverse("staff:system"), has_backup),
     ]

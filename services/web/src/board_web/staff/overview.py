@@ -32,7 +32,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
             current.change(hides_checklist=action == "hide")
         return see_other(reverse("staff:overview"))
     site = current.load()  # The site's settings, fresh from the database.
-    steps = [] if site.hides_checklist else checklist.items(site)
+    steps = [] if site.hides_checklist else checklist.items(site, user)
     context = {
         "problems": [row for row in system.checks(WAIT_SECONDS) if row[1].state == State.NEEDS_ATTENTION],
         "steps": steps,

@@ -156,7 +156,7 @@ class EmailField(forms.EmailField):
             label=_("E-mail address (optional)"),
             required=False,
             max_length=EMAIL_MAX,
-            help_text=_("For a forgotten password, and for notifications if you ask for them. Nobody else sees it."),
+            help_text=_("For a forgotten password and for notifications. Nobody else sees it."),
             error_messages={"invalid": _("Enter an address such as name@example.org, or leave the field empty.")},
             widget=forms.EmailInput({"autocomplete": "email"}),
         )

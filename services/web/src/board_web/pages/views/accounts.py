@@ -23,6 +23,7 @@ from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
+from board_web.mail import subscriptions
 from board_web.pages.forms import PasswordForm, SignUpForm
 from board_web.ui.errors import not_accepted, resend_page
 from board_web.ui.forms import LogInForm, explain
@@ -82,6 +83,7 @@ def sign_up(request: HttpRequest) -> HttpResponse:
 def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
     """Process the sign-up form. Raises admission.NotAdmitted if somebody else has just used up the invitation."""
     if form.is_valid():
+        frequency = form.cleaned_data.pop("frequency", "")
         try:
             user = services.sign_up(
                 **form.cleaned_data, address=request.META["REMOTE_ADDR"], first_is_staff=settings.FIRST_IS_STAFF
@@ -95,6 +97,9 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
+            if frequency:
+                with suppress(limits.TooMany):  # The home page offers another link.
+                    subscriptions.ask_to_confirm(subscriptions.choose(user, frequency=frequency, is_limited=True))
             if user.is_waiting:  # Staff have to approve the account first.
                 return render(request, "pages/waiting.html", status=HTTPStatus.ACCEPTED)
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])

@@ -14,7 +14,8 @@ from servicekit.rest.problems import NotFound, Unavailable
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.mail import subscriptions
+from board_web.mail import smtp, subscriptions
+from board_web.mail.forms import offer
 from board_web.personal import export, leaving
 from board_web.personal.forms import DeleteForForm, EmailForm
 from board_web.ui.errors import nobody
@@ -30,8 +31,12 @@ from board_web.ui.signed_in import for_staff, signed_in
 def change_email(request: HttpRequest, user: User) -> HttpResponse:
     """Change the e-mail address after checking the password. An empty field removes it."""
     form = EmailForm(request.POST or None, initial={"email": user.email})
+    if smtp.is_configured() and not user.email and subscriptions.subscription_of(user) is None:
+        form.fields["frequency"] = offer()
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         services.email_change(user, form.cleaned_data["email"])
+        if frequency := form.cleaned_data.get("frequency"):
+            subscriptions.choose(user, frequency=frequency, is_limited=True)
         try:
             if subscriptions.address_changed(user):  # True if a confirmation mail is on its way to the new address.
                 return see_other(reverse("personal:mail", query={"sent": 1}))
