@@ -17,16 +17,23 @@ MB = 1 << 20
         ("0::/system.slice/board.service", {"system.slice/board.service/memory.max": 300 * MB, "system.slice/memory.max": "max"}),
         ("0::/system.slice/board.service", {"system.slice/board.service/memory.max": "max", "system.slice/memory.max": 300 * MB}),
         ("0::/", {"memory.max": 300 * MB}),
+        ("0::/board.service", {"board.service/memory.max": 900 * MB, "board.service/memory.high": 300 * MB}),
         ("5:cpu:/a\n4:memory:/a:b\n0::/", {"memory/a:b/memory.limit_in_bytes": 300 * MB, "memory/memory.limit_in_bytes": 2**63}),
         ("4:memory:/docker/1234", {"memory/memory.limit_in_bytes": 300 * MB}),
     ],
-    ids=["unit", "parent", "container", "version-1", "version-1-container"],
+    ids=["unit", "parent", "container", "high", "version-1", "version-1-container"],
 )
 def test_limit_is_the_lowest_of_the_cgroups_above_the_process(tmp_path, cgroup, files):
     paths = {"proc/self/cgroup": cgroup} | {f"sys/fs/cgroup/{name}": value for name, value in files.items()}
     for name, value in paths.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{value}\n")
+    assert memory.limit_bytes(tmp_path) == 300 * MB
+
+
+def test_limit_of_an_lxc_container_is_in_meminfo(tmp_path):
+    (tmp_path / "proc").mkdir()
+    (tmp_path / "proc/meminfo").write_text("MemTotal:         307200 kB\nMemFree:            1000 kB\n")
     assert memory.limit_bytes(tmp_path) == 300 * MB
 
 

@@ -6,6 +6,7 @@ too little of 1 GB for the system and a backup, so such a server gets the mode w
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,6 +27,8 @@ def is_low(option: bool | None = None) -> bool:
 def limit_bytes(root: Path = Path("/")) -> int:
     """Return the machine's memory, or the limit of a container or systemd unit if that is lower. `root` has proc/ and sys/."""
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    with contextlib.suppress(OSError):  # In an LXC container, only this file shows the limit.
+        limits += [int(kib) << 10 for kib in re.findall(r"MemTotal:\s*(\d+) kB", (root / "proc/meminfo").read_text())]
     for file in _limit_files(root):
         with contextlib.suppress(OSError, ValueError):  # Without a limit, the file is missing or holds "max".
             limits.append(int(file.read_text()))
@@ -44,5 +47,6 @@ def _limit_files(root: Path) -> Iterator[Path]:
         for directory in (group, *group.parents):
             if not controllers:
                 yield root / "sys/fs/cgroup" / directory / "memory.max"
+                yield root / "sys/fs/cgroup" / directory / "memory.high"  # Above systemd's MemoryHigh=, Linux throttles.
             elif "memory" in controllers.split(","):
                 yield root / "sys/fs/cgroup/memory" / directory / "memory.limit_in_bytes"
