@@ -179,13 +179,14 @@ def test_proxy_shows_an_error_page_while_the_board_is_down(tmp_path: Path) -> No
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
     # The site's ports are reserved, but the site is never started.
     with proxy.before(EmbeddedBoard(tmp_path / "data").layout.port_base):
-        page = proxy.ask("GET", "/b/free")
+        page = proxy.ask("GET", "/reset?key=secret-key", headers={"Referer": f"{proxy.url}/signup?invitation=secret-key"})
         assert (page.status, page.headers.get_content_type()) == (502, "text/html")
         assert "잠시 접속할 수 없습니다" in page.text and "not available right now" in page.text
         for path in ("/v1/articles", "/read-view/v1/articles"):
             answer = proxy.ask("GET", path)
             assert (answer.status, answer.json()["code"]) == (502, "unavailable")
         wait_until(lambda: "connection refused" in (tmp_path / "caddy.log").read_text("utf-8"), "the cause in Caddy's log")
+    assert "secret-key" not in (tmp_path / "caddy.log").read_text("utf-8")
 
 
 def test_rate_limits_use_the_real_client_address_and_ignore_a_forged_header(public: Public) -> None:

@@ -121,6 +121,11 @@ def test_an_autoscaler_owns_the_number_of_replicas() -> None:
         assert {f"HorizontalPodAutoscaler/{name}", f"PodDisruptionBudget/{name}"} <= objects(OPTIONAL).keys()
 
 
+def test_the_ingress_turns_off_the_access_log_which_would_have_secret_links() -> None:
+    annotations = objects(OPTIONAL)["Ingress/web"]["metadata"]["annotations"]
+    assert annotations["nginx.ingress.kubernetes.io/enable-access-log"] == "false"
+
+
 def test_the_ingress_publishes_the_same_paths_of_web_as_the_caddyfile() -> None:
     (rule,) = objects(OPTIONAL)["Ingress/web"]["spec"]["rules"]
     backends = {path["path"]: path["backend"]["service"]["name"] for path in rule["http"]["paths"]}

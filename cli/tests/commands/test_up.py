@@ -5,6 +5,7 @@ The supervisor runs those processes. With `--detach` it runs in the background, 
 "ready".
 """
 
+import os
 import subprocess
 import sys
 from contextlib import redirect_stdout
@@ -143,6 +144,18 @@ def test_a_public_board_prints_the_link_for_its_first_staff_account(tmp_path, mo
     with path.open("w") as output, redirect_stdout(output):
         up._offer_setup_link(Terminal(), Layout(tmp_path, public_url=url))
     assert ("key=secret" in path.read_text()) == bool(url)
+
+
+@pytest.mark.parametrize("is_journal", [True, False])
+def test_the_link_stays_out_of_the_journal(tmp_path, monkeypatch, is_journal):
+    """A terminal may have inherited the variable, which then names another file than the standard output."""
+    monkeypatch.setattr(up, "setup_link", lambda layout: f"{URL}/setup?key=secret")
+    stream = os.fstat(1) if is_journal else tmp_path.stat()
+    monkeypatch.setenv("JOURNAL_STREAM", f"{stream.st_dev}:{stream.st_ino}")
+    path = tmp_path / "output"
+    with path.open("w") as output, redirect_stdout(output):
+        up._offer_setup_link(Terminal(), Layout(tmp_path, public_url=URL))
+    assert ("key=secret" in path.read_text(), "setup-link" in path.read_text()) == (not is_journal, is_journal)
 
 
 @pytest.mark.full

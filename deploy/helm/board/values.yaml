@@ -147,7 +147,8 @@ backup:
 ingress:
   enabled: false
   className: ""
-  annotations: {}
+  # An access log would contain secret links. For other controllers and for error logs, see docs/kubernetes.md.
+  annotations: { nginx.ingress.kubernetes.io/enable-access-log: "false" }
   tlsSecret: ""
 
 networkPolicy:

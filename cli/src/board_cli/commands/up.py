@@ -145,7 +145,10 @@ def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
     except CliError as error:
         terminal.say(f"warning: no link for the first staff account was made: {error}; try {PROGRAM} setup-link")
         return
-    if link:
+    output = os.fstat(1)
+    if link and os.environ.get("JOURNAL_STREAM") == f"{output.st_dev}:{output.st_ino}":  # See systemd.exec(5).
+        terminal.say(f"there is no staff yet; {PROGRAM} setup-link prints a secret link, which is kept out of this journal")
+    elif link:
         terminal.say("to create the first staff account, open this link; it works once, for 24 hours, so keep it secret:")
         terminal.say(f"    {link}")
 

@@ -41,3 +41,12 @@ def test_line_includes_the_traceback_of_an_exception() -> None:
     except KeyError:
         record = logging.LogRecord("x", logging.ERROR, __file__, 1, "m", (), sys.exc_info())
     assert "KeyError: 'lost'" in formatted(record)["exception"]
+
+
+def test_values_of_query_strings_are_left_out() -> None:
+    link = "https://example.org/signup?invitation=secret&next=%2Freset%3Fkey%3Dsecret"
+    error = ValueError(f"'{link}' is wrong")
+    record = logging.LogRecord("x", logging.ERROR, __file__, 1, "Referer %s does not match", (link,), (ValueError, error, None))
+    found = formatted(record)
+    assert found["message"] == "Referer https://example.org/signup?invitation=…&next=… does not match"
+    assert found["exception"] == "ValueError: 'https://example.org/signup?invitation=…&next=…' is wrong"

@@ -2,11 +2,15 @@
 
 import json
 import logging
+import re
 from datetime import UTC, datetime
 
 from django.http import HttpRequest
 
 from servicekit.correlation import current_id, logged_path
+
+# Secret links have their key in the query. A message may quote such a URL, as Django's does for a Referer that it rejects.
+_QUERY_VALUE = re.compile(r"""([?&][\w.-]+=)[^\s&"']+""")
 
 
 class JsonFormatter(logging.Formatter):
@@ -17,11 +21,11 @@ class JsonFormatter(logging.Formatter):
             "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
             "level": record.levelname,
             "logger": record.name,
-            "message": _message(record),
+            "message": _QUERY_VALUE.sub(r"\1…", _message(record)),
             "correlation_id": current_id(),
         }
         if record.exc_info:
-            fields["exception"] = self.formatException(record.exc_info)
+            fields["exception"] = _QUERY_VALUE.sub(r"\1…", self.formatException(record.exc_info))
         return json.dumps(fields, ensure_ascii=False)
 
 
