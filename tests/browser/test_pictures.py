@@ -184,6 +184,33 @@ def test_failed_upload_shows_an_error_and_removes_its_placeholder(visitor: NewVi
     uploader.expect("Look\n<70>\nMore")
 
 
+def test_a_failure_is_seen_before_posting_and_nothing_else_is_lost(visitor: NewVisitor) -> None:
+    user = visitor(width=360)
+    uploader = SlowUploader(user)
+    page, problem = uploader.page, uploader.page.locator(".attach .wrong")
+    page.set_viewport_size({"width": 360, "height": 480})
+    uploader.choose(60, 70)
+    uploader.next_upload().abort("connectionreset")  # A stale connection costs no picture.
+    uploader.next_upload().continue_()
+    uploader.next_upload().fulfill(body="the answer of a proxy")
+    expect(problem).to_be_in_viewport(ratio=1)
+    assert ["ERR_CONNECTION_RESET" in line for line in user.complaints] == [True]
+    user.complaints.clear()
+
+    # A further picture neither removes the message, nor splits the picture in which the caret is.
+    uploader.text.evaluate("(field) => field.setSelectionRange(20, 20)")
+    uploader.choose(80)
+    uploader.next_upload().continue_()
+    uploader.expect("<60>\n<80>\n\n")
+    page.evaluate("scrollTo(0, 0)")
+    user.press("등록")
+    expect(page.locator(".attach .warning")).to_be_in_viewport()
+    expect(problem).to_be_in_viewport(ratio=1)
+    user.press("등록")
+    expect(page.locator("article .prose img")).to_have_count(2)
+    expect(page.locator(".gallery img").first).to_have_css("object-fit", "contain")  # A gallery crops nothing.
+
+
 def test_oversized_file_does_not_lose_the_text_without_javascript(
     visitor: NewVisitor, board: EmbeddedBoard, tmp_path: Path
 ) -> None:
@@ -228,6 +255,13 @@ def test_post_with_pictures_and_a_file_has_thumbnails_a_viewer_and_a_download(vi
     expect(viewer.get_by_role("img", name="남산")).to_be_visible()
     page.keyboard.press("Escape")
     expect(page.get_by_role("link", name="남산")).to_be_focused()
+
+    # Back closes the viewer, and the viewer leaves no entry in the history.
+    page.wait_for_function("() => !history.state?.viewer")
+    page.get_by_role("img", name="남산").click()
+    page.go_back()
+    expect(viewer).to_have_count(0)
+    assert "/a/" in page.url and not page.evaluate("history.state?.viewer")
 
     with page.expect_download() as download:
         page.get_by_role("link", name="3월 회의록.hwp").click()

@@ -88,6 +88,8 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             form.add_error("picture", refusal.problem)
         except NotFound:
             return nobody(request)  # The 404 page for an unknown user.
+    elif form.cleaned_data.get("picture"):  # A page cannot fill in a file input.
+        form.add_error("picture", _("The picture has not been saved. Choose it again."))
     return form_page(request, "members/edit.html", form)
 
 

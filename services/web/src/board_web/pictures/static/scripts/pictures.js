@@ -37,12 +37,18 @@ function labelRange(text, url) {
   return found && [found.index + 2, found.index + 2 + found[1].length];
 }
 
+// On a phone, a tap easily puts the caret inside a picture, a link or a placeholder, which an insertion there would destroy.
+function placeAfterLink(text, at) {
+  const found = [...text.matchAll(/!?\[(?:[^[\]\\\n]|\\.)*\](\([^()\s]*\))?/g)].findLast(({ index }) => index < at);
+  return found ? Math.max(at, found.index + found[0].length) : at;
+}
+
 document.querySelectorAll(".attach").forEach((box) => {
   const form = box.closest("form");
   const { content, pictures, files: attachments, picture_alt: alt } = form.elements;
   const [status, problems] = box.querySelectorAll("[aria-live]");
   const thumbnails = box.querySelector(".thumbnails");
-  const [RETRIES, RETRY_MS] = [10, 5000];
+  const [RETRIES, RECONNECTS, RETRY_MS] = [10, 1, 5000];
   // All uploads of this page, each { name, isFile, placeholder, before, response }. `before` is the text as it was when the file was chosen.
   const uploads = [];
   // Those that the status line counts. It is emptied when the last of them has its place.
@@ -50,6 +56,8 @@ document.querySelectorAll(".attach").forEach((box) => {
   let queue = Promise.resolve();
   let number = 0;
   let isComposing = false;
+  // Whether an upload has failed since the writer last tried to send the form.
+  let hasFailed = false;
   // The submit event that waits for the pictures; the address of the picture that the description is for.
   let held, described;
   // Without this file a picture is enough, so the page does not say that a text is required.
@@ -60,10 +68,10 @@ document.querySelectorAll(".attach").forEach((box) => {
 
   function add(files) {
     if (!files.length) return;
-    if (!batch.length) problems.replaceChildren();
+    if (!batch.length && !hasFailed) problems.replaceChildren();
     // Leaving the field ends a syllable that is being composed; changing the text under it would lose or double it.
     content.blur();
-    const { value: before, selectionEnd: at } = content;
+    const [before, at] = [content.value, placeAfterLink(content.value, content.selectionEnd)];
     const added = files.map((file) => {
       const isFile = !file.type.startsWith("image/") && !/\.(jpe?g|png|hei[cf])$/i.test(file.name);
       const upload = { name: file.name, isFile, placeholder: newPlaceholder(isFile), before };
@@ -87,20 +95,22 @@ document.querySelectorAll(".attach").forEach((box) => {
     body.append("csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value);
     body.append("name", file.name);
     body.append("pictures", file);
-    upload.response = await post(body, RETRIES);
+    upload.response = await post(body, RETRIES, RECONNECTS);
     if (!upload.response.markdown) complain(upload, upload.response.problem ?? wording("failed", upload.isFile));
     showProgress();
     settle();
   }
 
-  async function post(body, retries) {
+  async function post(body, retries, reconnects) {
     const response = await fetch("/pictures", { method: "POST", body }).catch(() => null);
+    // The connection may have gone stale while the writer chose the files, so the first of them is the likeliest to get no response.
+    if (!response && reconnects) return post(body, retries, reconnects - 1);
     const result = (await response?.json().catch(() => null)) ?? {};
     // A response without a code comes from an overloaded server, or from a proxy that has stopped waiting.
     const isBusy = result.code ? result.code === "busy" : [502, 503, 504].includes(response?.status);
     if (!isBusy || !retries) return result;
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS * (1 + Math.random())));
-    return post(body, retries - 1);
+    return post(body, retries - 1, reconnects);
   }
 
   // The thumbnails follow the text, so an edited post and a restored draft have them too.
@@ -134,6 +144,18 @@ document.querySelectorAll(".attach").forEach((box) => {
 
   function complain({ name }, problem) {
     problems.append(Object.assign(document.createElement("p"), { className: "wrong", textContent: `${name}: ${problem}` }));
+    hasFailed = true;
+  }
+
+  // After a failure the form is not sent at the first attempt, since the writer may have been looking elsewhere.
+  function stopOnce() {
+    const notice = Object.assign(document.createElement("p"), { className: "strip warning", textContent: box.dataset.stopped });
+    problems.querySelector(".strip")?.remove();
+    problems.append(notice);
+    // This closes a phone's keyboard, which would cover the message.
+    content.blur();
+    problems.scrollIntoView({ block: "center" });
+    hasFailed = false;
   }
 
   // Puts every finished upload in its place. While an IME composes a syllable, the text is left alone until that has ended.
@@ -143,9 +165,10 @@ document.querySelectorAll(".attach").forEach((box) => {
     if (!batch.length || batch.some(({ response }) => !response)) return;
     batch.filter(({ response, isPlaced }) => response.markdown && !isPlaced).forEach((upload) => complain(upload, box.dataset.removed));
     status.textContent = batch.some(({ isPlaced }) => isPlaced) ? wording("added", hasFiles()) : "";
+    if (hasFailed && !held) setTimeout(() => problems.scrollIntoView({ block: "nearest" })); // After the thumbnails have moved it.
     const submit = held;
     [batch, held] = [[], null];
-    if (submit && !problems.hasChildNodes()) form.requestSubmit(submit.submitter);
+    if (submit) form.requestSubmit(submit.submitter);
   }
 
   function place(upload) {
@@ -201,11 +224,15 @@ document.querySelectorAll(".attach").forEach((box) => {
     if (range) replaceAround(content, escapeLabel(alt.value), ...range);
   });
   alt.addEventListener("keydown", (event) => event.key === "Enter" && !event.isComposing && event.preventDefault());
+  // A draft cannot keep a file that is still on its way.
+  addEventListener("beforeunload", (event) => batch.length && event.preventDefault());
   form.addEventListener("submit", (event) => {
-    if (!batch.length) return settle();
+    if (!batch.length && !hasFailed) return settle();
     event.preventDefault();
     event.stopImmediatePropagation();
+    if (!batch.length) return stopOnce();
     held = event;
+    status.scrollIntoView({ block: "nearest" });
     // On a phone a word may still be composed, and the last placeholder would wait for it.
     if (isComposing) content.blur();
   }, { capture: true });

@@ -41,8 +41,13 @@ document.addEventListener("click", (event) => {
   });
   dialog.addEventListener("close", () => {
     dialog.remove();
+    if (history.state?.viewer) history.back();
     links[at].focus();
   });
+  // The viewer has an entry in the history, so that Back closes it. The entry below must know its draft by then (drafts.js).
+  saveAll();
+  if (!history.state?.viewer) history.pushState({ ...history.state, viewer: true }, "");
+  addEventListener("popstate", () => dialog.close(), { once: true });
   move(0);
   dialog.showModal();
   stage.focus();
