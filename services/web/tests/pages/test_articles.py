@@ -241,6 +241,26 @@ def test_typed_post_is_kept_when_boards_are_unknown_or_the_database_is_locked(
     assert page.status == 503 and "긴 글</textarea>" in page.html
 
 
+@pytest.mark.parametrize(
+    ("message", "free_bytes", "is_full"),
+    [("database or disk is full", 10**9, True), ("disk I/O error", 0, True), ("database is locked", 10**9, False)],
+)
+def test_error_page_names_a_full_disk(
+    guest: Any, monkeypatch: pytest.MonkeyPatch, message: str, free_bytes: int, is_full: bool
+) -> None:
+    from types import SimpleNamespace
+
+    from django.db import OperationalError
+
+    def enter(request: Any, form: Any) -> None:
+        raise OperationalError(message)
+
+    monkeypatch.setattr("board_web.pages.views.accounts.enter", enter)
+    monkeypatch.setattr("shutil.disk_usage", lambda path: SimpleNamespace(free=free_bytes))
+    page = guest.post("/login", name="minji", password="any password")
+    assert page.status == 503 and ("디스크가 가득" in page.text) == is_full  # "the disk is full"
+
+
 def test_validation_error_of_a_service_is_shown_beside_its_field(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:

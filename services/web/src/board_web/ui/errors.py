@@ -5,7 +5,10 @@ page is rendered without the context processors, and so without the database or 
 """
 
 import logging
+import re
+import shutil
 import sys
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
 
@@ -36,6 +39,8 @@ LOCKED = "article_locked"
 NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
 # The WSGI environment key with the error code of a rejected upload, whose body was truncated (`pictures.receiving`).
 CUT = "board.cut"
+DISK_FULL = re.compile("disk is full|No space left on device")  # As SQLite says it, and as PostgreSQL and the system do.
+FULL_BYTES = 1 << 20  # A disk with less free space counts as full.
 
 
 def has_lost_files(request: HttpRequest) -> bool:
@@ -108,9 +113,22 @@ def not_accepted(request: HttpRequest) -> HttpResponse:
 
 def unavailable(request: HttpRequest) -> HttpResponse:
     title, text = _("This page is not available right now."), _("Nothing has been lost. Please try again in a moment.")
+    if _is_disk_full(sys.exception()):
+        title = _("The server's disk is full.")
+        text = _("Nothing has been lost, but nobody can write or log in until the server's owner frees some space.")
     response = _page(request, 503, title, text, alone=True)
     response["Retry-After"] = "1"
     return response
+
+
+def _is_disk_full(error: BaseException | None) -> bool:
+    """Look for a full disk in the exception chain, and then measure the board's own, as another service's 503 gives no cause."""
+    if error is not None:
+        is_named = isinstance(error, OperationalError | OSError) and DISK_FULL.search(str(error))
+        return bool(is_named) or _is_disk_full(error.__context__)
+    with suppress(OSError):
+        return shutil.disk_usage(settings.DATA_DIRECTORY).free < FULL_BYTES
+    return False
 
 
 def _is_database_outage(error: BaseException | None) -> bool:
