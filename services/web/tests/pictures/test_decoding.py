@@ -173,6 +173,33 @@ def test_a_colour_profile_is_applied() -> None:
 
 
 # Pillow's modes: "I;16" is 16-bit grey, "1" black and white, "L" grey, "LA" grey with alpha, and "P" a palette.
+@pytest.mark.parametrize(
+    ("kind", "primaries", "in_srgb"),
+    [("HEIF", 12, (216, 69, 50)), ("HEIF", 9, (244, 37, 50)), ("HEIF", 1, (200, 80, 60)), ("AVIF", 12, (216, 69, 50))],
+)
+def test_colour_primaries_of_an_nclx_box_are_applied(kind: str, primaries: int, in_srgb: tuple[int, int, int]) -> None:
+    """In ITU-T H.273, 1 is sRGB, 9 is BT.2020, and 12 is Display P3."""
+    image = Image.new("RGB", (64, 64), (200, 80, 60))
+    if kind == "HEIF":
+        data = heic(image, color_primaries=primaries, transfer_characteristics=13, matrix_coefficients=6, full_range_flag=1)
+    else:
+        data = encoded(image, kind).replace(b"nclx\0\1", b"nclx\0" + bytes([primaries]))
+    assert opened(convert(data, kind)[0]).getpixel((32, 32)) == pytest.approx(in_srgb, abs=5)
+
+
+@pytest.mark.full
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+def test_cropping_has_the_limits_of_the_decoder() -> None:
+    program = """
+import resource, sys
+from board_web.pictures import portrait
+portrait.main()
+print(resource.getrlimit(resource.RLIMIT_AS)[0], open("/proc/self/oom_score_adj").read(), end="", file=sys.stderr)
+"""
+    done = subprocess.run([sys.executable, "-c", program], input=photo(), capture_output=True, check=True)
+    assert done.stderr.decode() == f"{decoding.MEMORY_BYTES} 1000\n"
+
+
 def test_sixteen_bit_and_transparent_pictures_keep_their_values() -> None:
     assert result_of(Image.new("I;16", (4, 4), 0x8000), "PNG").getpixel((0, 0)) == (128, 128, 128)
     assert result_of(Image.new("1", (4, 4), 1), "PNG").getpixel((0, 0)) == (255, 255, 255)

@@ -7,16 +7,19 @@
 
 import io
 import re
+import subprocess
 
 import pytest
+from board_web import picture_sizes
 from board_web.accounts import standing
 from board_web.accounts.models import User
 from board_web.markup.markdown import render
-from board_web.pictures import removing, thumbnails
+from board_web.pictures import converting, removing, thumbnails, uses
 from board_web.pictures.models import Picture
 from board_web.pictures.presenting import with_galleries_and_cards
 from django.core.files.uploadedfile import SimpleUploadedFile
-from photos import photo
+from django.db import OperationalError
+from photos import encoded, is_near, opened, photo
 from PIL import Image
 
 # The Markdown of a picture and of an attachment.
@@ -51,11 +54,76 @@ def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbna
 
 
 @pytest.mark.full
-def test_request_is_redirected_to_the_picture_while_another_thumbnail_is_being_made(thumbnail, guest, monkeypatch):
+def test_request_is_redirected_to_the_picture_while_another_picture_is_being_converted(thumbnail, guest, monkeypatch):
     monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
-    with thumbnails._cropping:  # The lock that lets only one thumbnail be made at a time.
+    with converting.decoder_lock:
         response = guest.client.get(thumbnail)
     assert response["Location"] == Picture.objects.get().address.page_path and not Picture.objects.get().thumbnail
+
+
+@pytest.mark.full
+def test_a_failed_thumbnail_is_not_tried_again_at_once(thumbnail, guest, monkeypatch):
+    attempts = []
+
+    def crop(content):
+        attempts.append(content)
+        raise subprocess.CalledProcessError(-9, "portrait")
+
+    monkeypatch.setattr(thumbnails, "crop", crop)
+    assert [guest.client.get(thumbnail).status_code for _ in range(3)] == [302] * 3 and len(attempts) == 1
+    thumbnails._attempted.expire(thumbnails._attempted.timer() + thumbnails.RETRY_SECONDS)
+    assert guest.client.get(thumbnail).status_code == 302 and len(attempts) == 2
+
+
+@pytest.mark.full
+def test_a_new_picture_and_its_thumbnail_are_served_while_the_disk_is_full(thumbnail, guest, monkeypatch):
+    def write_lock():
+        raise OperationalError("database or disk is full")
+
+    Picture.objects.update(seen_at=None)  # As after a post through the REST API.
+    for module in (uses, thumbnails):
+        monkeypatch.setattr(module, "write_lock", write_lock)
+    for path in (thumbnail, thumbnail.removesuffix("/thumbnail")):
+        response = guest.client.get(path)
+        assert response.status_code == 200 and opened(response.getvalue()).width
+
+
+@pytest.mark.full
+def test_only_an_upload_of_the_author_has_a_thumbnail_in_lists(thumbnail, mina, join, services):
+    jun = join("jun")
+    for text in (f"![a]({thumbnail.removesuffix('/thumbnail')})", PICTURE):
+        jun.post(f"/a/{services.article(writer_id=jun.id, content=text)['id']}/save", form_at="/settings")
+    for path, expected in (("/", [thumbnail]), ("/b/free", [thumbnail]), ("/u/jun", []), ("/saved", [])):
+        html = jun.get(path).html
+        assert re.findall('class="thumbnail" src="(.*?)"', html) == expected and "jun" in html
+
+
+@pytest.mark.full
+def test_an_avatar_keeps_the_top_of_an_upright_picture():
+    standing_person = Image.new("RGB", (900, 1600), "blue")
+    standing_person.paste("red", (300, 50, 600, 300))
+    avatar = opened(thumbnails.crop(encoded(standing_person, "JPEG")))
+    assert avatar.size == (192, 192) and is_near(avatar.getpixel((96, 35)), (255, 0, 0))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("left", "right", "ground"), [("navy", "black", None), ("red", "white", (36, 38, 43)), ("black", "white", (118, 118, 118))]
+)
+def test_a_light_logo_on_transparency_gets_a_ground(left, right, ground):
+    drawing = Image.new("RGBA", (1200, 400))
+    drawing.paste(left, (50, 100, 500, 300))
+    drawing.paste(right, (700, 100, 1150, 300))
+    logo = opened(thumbnails.crop(encoded(drawing, "PNG"), whole=True)).convert("RGBA")
+    *colour, alpha = logo.getpixel((2, 2))
+    assert logo.width <= 576 and logo.height == 192
+    assert alpha == 255 and is_near(tuple(colour), ground) if ground else alpha == 0
+
+
+def test_a_refused_profile_says_why_its_picture_was_not_saved(mina, monkeypatch):
+    monkeypatch.setattr(picture_sizes, "BYTES_MAX", len(photo()) - 1)
+    for about, message in (("", "너무 큽니다"), ("a" * 301, "다시 선택")):  # "too large", "choose again"
+        assert message in mina.post("/settings/profile", about=about, picture=SimpleUploadedFile("a.jpg", photo())).text
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ from board_web.accounts.models import User
 from board_web.clients.schemas import Article
 from board_web.counting import selectors
 from board_web.pages import new_comments, unread
+from board_web.pictures import thumbnails
 from board_web.visits.recording import Seen, visits
 
 
@@ -13,6 +14,7 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
     """Set `view_count` on each post. If it was opened, set `seen` (last visit) and `new_comments`, else `is_unread`."""
     if not articles:
         return
+    thumbnails.drop_unavailable(articles)  # Every list passes here. Only one with pictures costs a query.
     ids = {int(article["id"]) for article in articles}
     view_counts, last_visits = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
     since = unread.since(reader) if reader is not None else ""  # Older posts never count as unread.

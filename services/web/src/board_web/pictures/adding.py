@@ -40,8 +40,6 @@ _storing = threading.Lock()
 
 def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
     """Re-encode and store a picture. The same file with the same idempotency `key` is stored only once."""
-    if (upload.size or 0) > picture_sizes.BYTES_MAX:
-        raise NotTaken("too_large")
     assert upload.file is not None, "an upload is open until its request ends"
     kind, picture_id = converting.kind_of(upload.file), _id_for(owner, upload, key)
     if (known := Picture.objects.filter(id=picture_id).first()) is not None:

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import IO, Any
 
+from board_web import picture_sizes
 from board_web.picture_sizes import Size
 from board_web.pictures.refusals import NotTaken
 from board_web.pictures.slots import RETRY_SECONDS, Slots
@@ -37,7 +38,7 @@ WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0  # The timeouts for getting the decoder
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD", "TMPDIR")
 # Bounds the request threads that wait for the decoder, in all and per member. Most uploads have already queued in `receiving`.
 _queue = Slots(total=8, each=4)
-_decoder_lock = threading.Lock()
+decoder_lock = threading.Lock()  # Held while any subprocess converts a picture, which bounds the memory.
 
 
 @dataclass(frozen=True)
@@ -51,7 +52,9 @@ class Converted:
 
 
 def kind_of(file: IO[bytes]) -> str:
-    """Return Pillow's name for the file's format. Raises NotTaken if it is not a supported picture."""
+    """Return Pillow's name for the file's format. Raises NotTaken if it is too large, or not a supported picture."""
+    if file.seek(0, os.SEEK_END) > picture_sizes.BYTES_MAX:
+        raise NotTaken("too_large")
     file.seek(0)
     head = file.read(40)
     for kind, signature in SIGNATURES.items():
@@ -60,17 +63,21 @@ def kind_of(file: IO[bytes]) -> str:
     raise NotTaken("no_picture")
 
 
+def environment() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
+
+
 @contextmanager
 def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
     """Yield the converted picture in temporary files. Raises NotTaken if it is rejected, and OSError if decoding fails."""
     with tempfile.TemporaryFile() as whole, tempfile.TemporaryFile() as page:
         with _queue.take(user_id):
-            if not _decoder_lock.acquire(timeout=WAIT_SECONDS):
+            if not decoder_lock.acquire(timeout=WAIT_SECONDS):
                 raise NotTaken("busy", RETRY_SECONDS)
             try:
                 result = _decode(file, kind, (whole.fileno(), page.fileno()))
             finally:
-                _decoder_lock.release()
+                decoder_lock.release()
         if "refused" in result:
             raise NotTaken(result["refused"])
         yield Converted(tuple(result["size"]), result["ending"], whole, page)
@@ -81,10 +88,9 @@ def _decode(file: IO[bytes], kind: str, outputs: tuple[int, int]) -> Any:
     file.flush()
     os.lseek(file.fileno(), 0, os.SEEK_SET)
     command = [sys.executable, "-P", "-m", "board_web.pictures.decoding", kind, *map(str, outputs)]
-    environment = {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
     try:
         done = subprocess.run(
-            command, stdin=file, capture_output=True, pass_fds=outputs, env=environment, timeout=RUN_SECONDS, check=False
+            command, stdin=file, capture_output=True, pass_fds=outputs, env=environment(), timeout=RUN_SECONDS, check=False
         )
     except subprocess.TimeoutExpired:
         return {"refused": "too_complex"}

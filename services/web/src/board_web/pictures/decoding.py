@@ -11,8 +11,10 @@ import io
 import json
 import math
 import os
+import re
 import resource
 import signal
+import struct
 import sys
 import threading
 import time
@@ -53,6 +55,12 @@ UPRIGHT = {  # By EXIF orientation: the transposition that turns the picture upr
 }
 # The orientations in which the stored columns, or the stored rows, are in reverse order; and those that swap the two.
 COLUMNS_REVERSED, ROWS_REVERSED, SIDEWAYS = (2, 3, 7, 8), (3, 4, 6, 7), (5, 6, 7, 8)
+# By the code for colour primaries in ITU-T H.273, as an nclx box has it: red, green and blue in XYZ, adapted to D50 as in ICC.
+WIDE_PRIMARIES = {
+    9: ((0.67348, 0.27904, -0.00193), (0.16567, 0.67534, 0.02998), (0.12505, 0.04561, 0.79684)),  # BT.2020
+    12: ((0.51512, 0.24120, -0.00105), (0.29198, 0.69225, 0.04189), (0.15710, 0.06657, 0.78407)),  # Display P3
+}
+AVIF_HEAD_BYTES = 1 << 16  # The boxes that describe a picture precede its pixels.
 Box = tuple[int, int, int, int]  # Left, top, right and bottom.
 
 
@@ -70,6 +78,10 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
         AvifImagePlugin.DEFAULT_MAX_THREADS = 1  # A thread for each core would exhaust the address space on a large machine.
     image: Image.Image = Image.open(source, formats=[kind])
     _check_pixels(image.size, picture_sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else picture_sizes.MEGAPIXELS_MAX)
+    if kind == "AVIF" and not image.info.get("icc_profile"):
+        source.seek(0)  # Pillow has read the whole file, but does not report its nclx box.
+        if box := re.search(rb"colrnclx\0(.)", source.read(AVIF_HEAD_BYTES), re.DOTALL):
+            image.info["icc_profile"] = _profile_for(ord(box[1]))
     # A JPEG with several frames (MPO) is no animation: the extra frames are previews, depth maps and gain maps.
     if kind != "JPEG" and getattr(image, "is_animated", False):
         return _write_animation(image, whole)
@@ -127,8 +139,21 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
         size = width, min(STRIP_ROWS * factor, height - top)
         strip = Image.frombytes(heif.mode, size, data[top * stride :], "raw", heif.mode, stride)
         image.paste(_eight_bits(strip).convert(image.mode).reduce(factor), (0, top // factor))
-    image.info["icc_profile"] = heif.info.get("icc_profile")
+    primaries = heif.info.get("nclx_profile", {}).get("color_primaries")
+    image.info["icc_profile"] = heif.info.get("icc_profile") or _profile_for(primaries)
     return image
+
+
+def _profile_for(primaries: int | None) -> bytes | None:
+    """Return an ICC profile with sRGB's tone curve and these primaries, or None if they are not among WIDE_PRIMARIES."""
+    if primaries not in WIDE_PRIMARIES:
+        return None
+    profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
+    for tag, colour in zip((b"rXYZ", b"gXYZ", b"bXYZ"), WIDE_PRIMARIES[primaries], strict=True):
+        # In the tag table, an offset follows each name. There, 8 bytes of header precede the numbers, in 16.16 fixed point.
+        (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + len(tag))
+        struct.pack_into(">3i", profile, offset + 8, *(round(value * 0x10000) for value in colour))
+    return bytes(profile)
 
 
 def _as_stored(image: Image.Image) -> Image.Image:
@@ -144,7 +169,7 @@ def _pixels(image: Image.Image, size: Size, orientation: Any = None) -> Image.Im
     result = mapped_pixels.new("RGBA" if _is_transparent(image) else "RGB", (height, width) if is_sideways else size)
     in_srgb = _srgb_conversion(image)
     for left, top, right, bottom in _strips(size, BAND_COLUMNS if is_sideways else width):
-        part = _scaled_part(image, size, (left, top, right, bottom))
+        part = scaled_part(image, size, (left, top, right, bottom))
         strip = in_srgb(part)
         if result.mode == "RGBA":
             strip.putalpha(part.getchannel("A"))
@@ -167,7 +192,7 @@ def _is_transparent(image: Image.Image) -> bool:
     return image.has_transparency_data and any(alpha.getextrema() != (255, 255) for alpha in alphas)
 
 
-def _scaled_part(image: Image.Image, size: Size, box: Box) -> Image.Image:
+def scaled_part(image: Image.Image, size: Size, box: Box) -> Image.Image:
     """Return the part `box` of what the image would be if it were scaled down to `size`, in a mode of `_eight_bits`."""
     if image.size == size:
         return _eight_bits(image.crop(box))
@@ -270,7 +295,7 @@ def _watch_memory() -> None:
     signal.raise_signal(signal.SIGKILL)
 
 
-def _restrain() -> None:
+def restrain() -> None:
     """Limit this process's memory and CPU, lower its priority, and make it the first victim of Linux's OOM killer."""
     os.nice(5)
     with suppress(OSError):
@@ -286,7 +311,7 @@ def _restrain() -> None:
 
 
 def main(kind: str, whole_descriptor: str, page_descriptor: str) -> None:
-    _restrain()
+    restrain()
     whole, page = io.BytesIO(), io.BytesIO()
     try:
         result = convert(sys.stdin.buffer, kind, whole, page)

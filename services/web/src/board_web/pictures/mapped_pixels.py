@@ -1,4 +1,4 @@
-"""Keeps the pixels of large images in memory-mapped temporary files, for the subprocess `decoding`.
+"""Keeps the pixels of large images in memory-mapped temporary files, for the subprocesses `decoding` and `portrait`.
 
 A photo of 12 megapixels takes 46 MiB, and converting it needs two of them. Linux keeps a file's pages in memory while there is
 room, and otherwise writes them to the disk. Without swap it cannot do that with ordinary memory, and would kill the process.

@@ -6,22 +6,38 @@ A thumbnail is made when a list first needs it, so that older pictures get one t
 import logging
 import subprocess
 import sys
-import threading
+from collections.abc import Iterable
+from contextlib import suppress
 from typing import IO
 
+from cachetools import TTLCache
 from django.core.files.storage import default_storage
+from django.db import OperationalError
 from servicekit.db.sqlite_lock import write_lock
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
+from board_web.clients.schemas import Article
+from board_web.markup import picture_addresses
 from board_web.pictures import converting
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
 log = logging.getLogger(__name__)
 CROP_SECONDS = 60.0
-WAIT_SECONDS = 1.0  # How long a request for a thumbnail waits for `_cropping`, holding a thread meanwhile.
-_cropping = threading.Lock()  # Running one cropping subprocess at a time bounds the memory.
+WAIT_SECONDS = 1.0  # How long a request for a thumbnail waits for the decoder, holding a thread meanwhile.
+RETRY_SECONDS = 3600  # The pause after an attempt that has left no stored thumbnail.
+_attempted = TTLCache[str, bool](4096, RETRY_SECONDS)  # By picture id. `converting.decoder_lock` guards it.
+
+
+def drop_unavailable(posts: Iterable[Article]) -> None:
+    """Unset each post's `picture` unless its author has uploaded it, since only then may all readers of the post see it."""
+    linked = [(post, address) for post in posts if (address := picture_addresses.parse(post.get("picture") or ""))]
+    rows = Picture.objects.filter(id__in=[address.id for _, address in linked])
+    uploaded = {(str(row.owner_id), row.address) for row in rows}
+    for post, address in linked:
+        if (post["writer_id"], address) not in uploaded:
+            post["picture"] = None
 
 
 def thumbnail_of(picture: Picture) -> bytes | None:
@@ -29,17 +45,20 @@ def thumbnail_of(picture: Picture) -> bytes | None:
     row = Picture.objects.filter(id=picture.id)
     if stored := row.values_list("thumbnail", flat=True).first():
         return bytes(stored)
-    if not _cropping.acquire(timeout=WAIT_SECONDS):
+    if not converting.decoder_lock.acquire(timeout=WAIT_SECONDS):
         return None
     try:
+        if picture.id in _attempted:
+            return None
+        _attempted[picture.id] = True
         with default_storage.open(picture.file_name(picture.address.page_path)) as file:
             content = crop(file.read())
     except (OSError, subprocess.SubprocessError) as error:
         log.warning("picture %s got no thumbnail: %s", picture.id, error)
         return None
     finally:
-        _cropping.release()
-    with write_lock():  # Queues for SQLite's single write lock.
+        converting.decoder_lock.release()
+    with suppress(OperationalError), write_lock():  # Reading goes on while the disk is full.
         row.update(thumbnail=content)
     return content
 
@@ -48,7 +67,7 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
     """Turn an upload into a square avatar, or with `whole` an uncropped logo, as WebP. Raises NotTaken if it is rejected."""
     try:
         limits.count_picture(user)  # The rate limit on uploads.
-        with converting.converted(upload, converting.kind_of(upload), user.id) as made, _cropping:
+        with converting.converted(upload, converting.kind_of(upload), user.id) as made, converting.decoder_lock:
             made.whole.seek(0)
             return crop(made.whole.read(), whole=whole)
     except limits.TooMany as error:
@@ -61,4 +80,4 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
 def crop(converted: bytes, *, whole: bool = False) -> bytes:
     """Crop a re-encoded picture to a square, or with `whole` only scale it. Raises OSError or SubprocessError on failure."""
     command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *(["--whole"] if whole else [])]
-    return subprocess.check_output(command, input=converted, timeout=CROP_SECONDS)
+    return subprocess.check_output(command, input=converted, env=converting.environment(), timeout=CROP_SECONDS)

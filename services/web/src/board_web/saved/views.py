@@ -11,6 +11,7 @@ from servicekit.rest.fields import parse_id
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
+from board_web.pictures import thumbnails
 from board_web.saved import posts
 from board_web.ui import people
 from board_web.ui.own_writes import OwnWrites
@@ -60,6 +61,7 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
         post["id"]: post | {"board": board.boards.by_id(post["board_id"])} for post in found if post["writer_id"] not in blocked
     }
     people.add_names(shown.values())
+    thumbnails.drop_unavailable(shown.values())
     context = {
         "rows": [(article_id, shown.get(article_id)) for article_id in ids],
         "before": before_id or "",
