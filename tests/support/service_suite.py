@@ -204,9 +204,9 @@ class ServiceProcess:
     A context manager: entering waits until /livez answers; leaving sends SIGTERM and wants a clean end.
     """
 
-    def __init__(self, manage: Path, kind: str, log: Path, **environment: str) -> None:
+    def __init__(self, manage: Path, kind: str, log: Path, *, port: int | None = None, **environment: str) -> None:
         self.kind = kind
-        self.port = free_ports(1)[0]
+        self.port = port or free_ports(1)[0]
         self.url = f"http://{HOST}:{self.port}"
         self.log = log
         option = "--port" if kind == "web" else "--health-port"

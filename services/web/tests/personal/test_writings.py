@@ -32,7 +32,7 @@ from board_web.saved import posts
 from django.contrib.sessions.models import Session
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
-from service_suite import ROOT, ServiceProcess
+from service_suite import HOST, ROOT, ServiceProcess, free_ports
 from servicekit.outbox.publishing import now
 from servicekit.upkeep.erasing.waiting import NotErased
 
@@ -44,13 +44,15 @@ Json = dict[str, Any]
 def service_urls(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> Iterator[dict[str, str]]:
     """Start the article and comment services, and yield their URLs by the name of the setting."""
     directory, urls = tmp_path_factory.mktemp("origins"), {"VALKEY_URL": server.url}
+    ports = dict(zip(("article", "comment"), free_ports(2), strict=True))
+    urls |= {f"{name.upper()}_URL": f"http://{HOST}:{port}" for name, port in ports.items()}  # Each asks the other.
     with ExitStack() as stack:
-        for name in ("article", "comment"):
+        for name, port in ports.items():
             manage = ROOT / "services" / name / "manage.py"
             env = urls | {"DJANGO_SETTINGS_MODULE": f"{name}.settings", "DATABASE_URL": f"sqlite:///{directory / name}"}
             env["READING_CHECKS"] = "strict"  # As in production: show nothing while it is unknown who may read it.
             subprocess.run([sys.executable, manage, "migrate"], env=os.environ | env, check=True, capture_output=True)
-            urls[f"{name.upper()}_URL"] = stack.enter_context(ServiceProcess(manage, "web", directory / f"{name}.log", **env)).url
+            stack.enter_context(ServiceProcess(manage, "web", directory / f"{name}.log", port=port, **env))
         yield urls
 
 
