@@ -80,7 +80,7 @@ class _Writer(HTMLParser):
         parent_tag, parent, _, siblings = self._open[-1]
         text, is_selected = "".join(content), self._start < self._position and began < self._stop
         if tag == "li" and parent_tag == "ol":  # An item keeps its number when earlier ones are left out.
-            number = int(attributes.get("value") or parent.get("start", 1))
+            number = int(attributes.get("value", parent.get("start", "1")))
             parent["start"], attributes["marker"] = str(number + 1), f"{number}{')' if 'class' in parent else '.'} "
         if tag == "blockquote" and self._skips_quotations and self.has_own_words:
             text = ELLIPSIS  # Otherwise the answers to two quotations would read as one.

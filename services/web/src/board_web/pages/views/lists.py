@@ -107,7 +107,7 @@ def _page_outside(drills_id: str | None, size: int, sort: str, cursor: str | Non
         page_size = HOME_NEWEST_MAX if page["sort"] == board.NEWEST else size - len(items)
         page = board.articles(board_id=None, page_size=page_size, sort=page["sort"], cursor=page["next_cursor"])
         items += _outside(drills_id, page["items"])
-    return first_page | {"items": items, "next_cursor": page["next_cursor"]}
+    return {**first_page, "items": items, "next_cursor": page["next_cursor"]}
 
 
 def _pinned(own: OwnWrites, page: ArticlePage, board_id: str | None) -> list[Article]:
