@@ -248,7 +248,7 @@ FOR_STAFF = {
     *_routes(
         "web",
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
-        /mod/overview /mod/settings /mod/mail /mod/system
+        /mod/overview /mod/settings /mod/mail /mod/system /mod/backup
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
         /mod/delete/{name} /a/{article_id}/announce""",
     ),
@@ -274,6 +274,7 @@ WITHOUT_TEXTS = {
         """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
+        /settings/second-factor
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
         /a/{article_id}/comments/latest /c/{comment_id} /c/{comment_id}/before /c/{comment_id}/below/{parent_id}

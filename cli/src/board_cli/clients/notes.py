@@ -23,6 +23,10 @@ def note_backup(data: Path, *, is_complete: bool) -> None:
     _write(data, "backup", {"at": time.time(), "is_complete": is_complete})
 
 
+def note_failed_backup(data: Path, *, lacks_space: bool) -> None:
+    _write(data, "failed-backup", {"at": time.time(), "lacks_space": lacks_space})
+
+
 def note_purge(data: Path) -> None:
     """Write the purge's note, after its schedule has changed or an attempt has ended. `overdue_at` is None if it is off."""
     record = Record(data)

@@ -2,6 +2,7 @@
 
 import argparse
 
+from board_cli.clients.accounts_service import manage
 from board_cli.clients.people import make_staff, revoke_staff
 from board_cli.deployment.state import require_running
 from board_cli.terminal import Terminal
@@ -9,7 +10,9 @@ from board_cli.terminal import Terminal
 
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
-    if arguments.revoke:
+    if getattr(arguments, "remove_second_factor", False) or getattr(arguments, "backups", None):  # Earlier programs pass neither.
+        Terminal().say(manage(layout, "staff", f"--second-factor={arguments.backups or 'remove'}", "--", arguments.name).strip())
+    elif arguments.revoke:
         revoke_staff(layout, arguments.name)
         Terminal().say(f"{arguments.name} is not staff now")
     else:

@@ -34,6 +34,7 @@ from board_cli.startup.preconditions import check_apache_kafka, check_brokers, c
 from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
+from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.upkeep import republishing
 from board_cli.waiting import Reminder, StallTimeout
@@ -84,7 +85,7 @@ class Supervisor:
         check_data_directory(self.layout)
         check_brokers(self.layout)
         check_apache_kafka(self.layout)
-        purge_seconds = interval_seconds()
+        purge_seconds, backups = interval_seconds(), NightlyBackups(self.layout)
         directory_lock = take_lock(self.layout)
         try:
             drill_lock.end(self.layout)  # A drill may have outlived an earlier supervisor.
@@ -93,6 +94,7 @@ class Supervisor:
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
+                contextlib.closing(backups),
                 contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
                 _signal_wakeup() as wakeup,
             ):
@@ -104,6 +106,7 @@ class Supervisor:
                     self._tick()
                     remover.tick(self._membership)
                     purges.tick()
+                    backups.tick()
                     self._security.tick()  # Renews TLS certificates.
                     control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
         except Stopped:

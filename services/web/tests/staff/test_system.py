@@ -138,6 +138,14 @@ def test_commands_name_the_data_directory(page_text: Callable[..., str], tmp_pat
     assert "./board seed --data /srv/club" in page_text("/")
 
 
+def test_failed_nightly_backup_is_reported_until_the_next_backup(page_text: Callable[[], str], tmp_path: Path) -> None:
+    for lacks_space, advice in ((True, "disk is too full"), (False, "log/backup.log")):
+        notes.note_failed_backup(tmp_path, lacks_space=lacks_space)
+        assert "The nightly backup failed" in (text := page_text()) and advice in text
+    notes.note_backup(tmp_path, is_complete=True)
+    assert "The board is well." in page_text()
+
+
 def test_incomplete_backup_is_reported(page_text: Callable[[], str], tmp_path: Path) -> None:
     notes.note_backup(tmp_path, is_complete=False)
     assert "lacks pictures or files" in page_text()

@@ -40,7 +40,7 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
     `data` is the board's data directory. Raises CliError if the path is unusable or that disk is nearly full, or OSError.
     """
     _check(path)
-    _remove_dead_drafts(path.parent)
+    remove_dead_drafts(path.parent)
     shares_disk = path.parent.stat().st_dev == data.stat().st_dev
     descriptor, draft = tempfile.mkstemp(dir=path.parent, prefix=DRAFT_PREFIX)
     try:
@@ -77,7 +77,7 @@ def _check(path: Path) -> None:
         raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 
 
-def _remove_dead_drafts(directory: Path) -> None:
+def remove_dead_drafts(directory: Path) -> None:
     """Delete the temporary files of killed backups. A running backup locks its file before it writes the first byte."""
     for draft in directory.glob(f"{DRAFT_PREFIX}*"):
         with suppress(OSError), draft.open("r+b") as file:

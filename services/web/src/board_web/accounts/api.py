@@ -16,7 +16,7 @@ from servicekit.rest.fields import IdField, StringField, TimeField
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import FieldForbidden
 
-from board_web.accounts import keys, limits, services
+from board_web.accounts import keys, limits, second_factor, services
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
@@ -49,9 +49,11 @@ class LogInInput(serializers.Serializer[Any]):
         max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account."
     )
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
+    code: Any = StringField(required=False, allow_blank=True, max_length=second_factor.CODE_MAX, help_text="Of a second factor.")
 
 
 class SignUpInput(LogInInput):
+    code = None  # This removes the inherited field.
     name = NameField(max_length=100, help_text="Names in further scripts than those of the pattern are accepted too.")
     password = StringField(min_length=8, max_length=services.PASSWORD_MAX, trim_whitespace=False)
     invitation = StringField(
@@ -118,6 +120,8 @@ class TokensView(APIView):
             raise PermissionDenied(str(error), "waiting") from error
         except services.WrongPassword as error:
             raise AuthenticationFailed("wrong name or password", "wrong_password") from error
+        except second_factor.WrongCode as error:
+            raise AuthenticationFailed("this account needs an unused `code` of its second factor", "wrong_code") from error
         except limits.TooMany as error:
             raise Throttled(error.seconds) from error
         return _token(user)

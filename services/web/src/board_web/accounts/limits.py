@@ -23,6 +23,7 @@ LOG_IN_WINDOW = timedelta(minutes=5)
 PER_NAME_AND_NETWORK = 10
 PER_NAME = 100
 PER_NETWORK = 200  # All customers of a mobile provider may share one address.
+CODES_PER_WINDOW, CODES_PER_DAY = 5, 30
 SIGN_UP_WINDOW = timedelta(hours=1)
 SIGN_UPS_PER_NETWORK = 100
 HOUR = timedelta(hours=1)
@@ -61,6 +62,14 @@ def begin_log_in(name: str, address: str) -> LogIn:
     limits = {f"{name_hash} {network}": PER_NAME_AND_NETWORK, f"name:{name_hash}": PER_NAME, f"network:{network}": PER_NETWORK}
     _count(limits, LOG_IN_WINDOW)
     return LogIn(tuple(limits))
+
+
+def begin_code(secret: str) -> LogIn:
+    """Count a guess at the second factor with this key, from any network. A new password does not reset the count."""
+    recent, daily = f"code:{_digest(secret)}", f"codes:{_digest(secret)}"
+    _count({recent: CODES_PER_WINDOW}, LOG_IN_WINDOW)
+    _count({daily: CODES_PER_DAY}, timedelta(days=1))
+    return LogIn((recent, daily))
 
 
 def forget(name: str) -> None:

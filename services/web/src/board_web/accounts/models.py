@@ -46,6 +46,7 @@ class User(AbstractBaseUser):
     suspended_until = models.DateTimeField(null=True)
     # Every token carries this number. Incrementing it revokes them; see `revoking`.
     token_generation = models.PositiveIntegerField(default=0, db_default=0)
+    session_generation = models.PositiveIntegerField(default=0, db_default=0)  # Incrementing it ends the sessions.
     # True from sign-up until staff approve the account, if the board requires approval.
     is_waiting = models.BooleanField(default=False, db_default=False)
     # The note of the invitation that this person used, which tells staff who they are.
@@ -75,9 +76,24 @@ class User(AbstractBaseUser):
     def get_session_auth_hash(self) -> str:
         """Django ends a session when this hash changes. Here a suspension changes it too, like a new password."""
         of_password = super().get_session_auth_hash()
+        if self.session_generation:
+            of_password = salted_hmac(of_password, str(self.session_generation), algorithm="sha256").hexdigest()
         if self.suspended_at is None:
             return of_password
         return salted_hmac(of_password, str(self.suspended_at.timestamp()), algorithm="sha256").hexdigest()
+
+
+class SecondFactor(models.Model):
+    """An account's second factor, which is on while this row exists."""
+
+    user = models.OneToOneField(User, primary_key=True, on_delete=models.CASCADE)
+    secret = models.TextField()  # The TOTP key, encrypted with Fernet.
+    last_step = models.BigIntegerField()  # The time step of the last accepted code. Only later codes are accepted.
+    recovery_hashes = models.TextField()  # The SHA-256 of each unused recovery code, separated by spaces.
+    may_download = models.BooleanField(default=False)  # Whether the operator lets this account download backups.
+
+    class Meta:
+        db_table = "account_second_factor"
 
 
 class Profile(models.Model):

@@ -13,7 +13,7 @@ from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
 from board_web import deployment
-from board_web.accounts import limits, services, standing
+from board_web.accounts import limits, second_factor, services, standing
 from board_web.accounts.models import User
 
 PATH = "/reset"  # Hard-coded, because `reverse` would make the worker import the URLconf, and with it every view.
@@ -44,8 +44,8 @@ def link_hand_out(user: User, *, by: User | None) -> str:
     """Return a reset link that staff (`by`) or the operator (None) give to a user. Raises PermissionDenied if `by` may not."""
     decision = standing.draft("reset_link", user, by, "")  # An entry for the moderation log, without a reason.
     with standing.deciding(user, by):  # A transaction that locks the user's row, and checks that `by` is staff.
-        if by is not None and user.is_staff:
-            raise PermissionDenied("only the operator makes a link for a member of staff")
+        if by is not None and (user.is_staff or second_factor.of(user)):  # The factor outlasts staff status.
+            raise PermissionDenied("only the operator makes a link for staff, or an account with a second factor")
         standing.record(user, decision)
     return link_for(user)
 
@@ -60,10 +60,14 @@ def owner_of(key: str) -> User:
     return user
 
 
-def password_reset(key: str, *, new_password: str) -> User:
-    """Set a new password, ending the user's sessions, tokens and log-in limits. Raises LinkEnded or ValidationError."""
+def password_reset(key: str, *, new_password: str, code: str = "") -> User:
+    """Set a new password, ending the user's sessions, tokens and log-in limits.
+
+    Raises LinkEnded, ValidationError, or what `second_factor.verify` raises.
+    """
     user = owner_of(key)
     services.check_password_rules(new_password, user)
+    second_factor.verify(user, code)
     unchanged = User.objects.filter(id=user.id, password=user.password)
     user.set_password(new_password)
     with unit_of_work():

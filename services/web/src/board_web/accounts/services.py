@@ -15,7 +15,7 @@ from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import admission, events, limits, selectors, set_up, standing
+from board_web.accounts import admission, events, limits, second_factor, selectors, set_up, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
 
@@ -141,10 +141,10 @@ def check_password_rules(password: str, user: User) -> None:
     validate_password(password, user)
 
 
-def log_in(*, name: str, password: str, address: str) -> User:
+def log_in(*, name: str, password: str, address: str, code: str = "") -> User:
     """Return the user with this password and this name or e-mail address.
 
-    Raises WrongPassword or one of its subclasses if the log-in is refused, and limits.TooMany at a rate limit.
+    Raises WrongPassword or one of its subclasses if the log-in is refused, second_factor.WrongCode, or limits.TooMany.
     """
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
     owner_names = owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL]
@@ -153,6 +153,7 @@ def log_in(*, name: str, password: str, address: str) -> User:
     for account_name in owner_names or [_account_name(name)]:
         try:
             if (user := _authenticate(account_name, password, address)) is not None:
+                second_factor.verify(user, code)
                 return user
         except limits.TooMany as error:  # Another account with this address may still accept the password.
             refusal = error

@@ -18,7 +18,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
 from board_web.accounts import events, selectors
-from board_web.accounts.models import FirstStaff, Invitation, User
+from board_web.accounts.models import FirstStaff, Invitation, SecondFactor, User
 from board_web.accounts.revoking import revoke_tokens
 
 __all__ = [
@@ -131,9 +131,10 @@ def _let_in(user: User) -> None:
 
 
 def _withdraw(user: User) -> None:
-    """Revoke the tokens and invitations of a user who loses rights."""
+    """Revoke the tokens, invitations and permission to download backups of a user who loses rights."""
     revoke_tokens(user)
     Invitation.objects.filter(created_by=user).delete()
+    SecondFactor.objects.filter(user=user).update(may_download=False)
 
 
 def record(user: User, decision: Decision) -> None:

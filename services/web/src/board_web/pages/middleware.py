@@ -26,11 +26,11 @@ POLICY = (
 
 
 class TextGZipMiddleware(GZipMiddleware):
-    """Compresses responses except uploads, which are mostly compressed already and need their length to show progress."""
+    """Compresses responses except files, which are mostly compressed already and need their length to show progress."""
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-        is_upload = response.get("Content-Type", "").startswith("image/") or request.path.startswith(FILE_PREFIX)
-        if is_upload:
+        is_compressed = response.get("Content-Type", "").startswith(("image/", "application/zip"))
+        if is_compressed or request.path.startswith(FILE_PREFIX):
             return response
         is_long = isinstance(response, HttpResponse) and int(response.get("Content-Length", "0")) > FAST_GZIP_BYTES
         if is_long and "Content-Encoding" not in response and re_accepts_gzip.search(request.headers.get("Accept-Encoding", "")):

@@ -22,7 +22,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts import limits
+from board_web.accounts import limits, second_factor
 from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
@@ -166,6 +166,8 @@ def _account(user: User) -> Json:
         "is_staff": user.is_staff,
         "created_at": format_time(user.created_at),
     }
+    if (factor := second_factor.of(user)) is not None:
+        account["second_factor"] = {"may_download_backups": factor.may_download}
     if user.invitation_note:
         account["invitation_note"] = user.invitation_note
     if (profile := Profile.objects.filter(user=user).first()) is not None:

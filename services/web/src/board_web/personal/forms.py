@@ -6,7 +6,7 @@ from django.utils.translation import gettext_lazy as _
 
 from board_web.accounts.models import EMAIL_MAX
 from board_web.pages.forms import PasswordForm
-from board_web.ui.forms import ConfirmForm, EmailField, Form
+from board_web.ui.forms import CodeForm, ConfirmForm, EmailField, Form
 
 
 class ForgotForm(Form):
@@ -20,6 +20,7 @@ class ForgotForm(Form):
 
 class ResetForm(Form):
     new_password = PasswordForm.base_fields["new_password"]
+    code = CodeForm.base_fields["code"]
 
 
 class EmailForm(ConfirmForm):

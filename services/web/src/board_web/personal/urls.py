@@ -8,7 +8,7 @@ from django.urls import path
 
 from board_web.mail import views as mail
 from board_web.personal import api
-from board_web.personal.views import data, exports, passwords
+from board_web.personal.views import data, exports, passwords, second_factor
 
 app_name = "personal"
 urlpatterns = [
@@ -23,6 +23,7 @@ urlpatterns = [
     path("settings/mail", declare(Rule.OWN, mail.choose), name="mail"),
     path("mail/confirm", declare(Rule.OPEN, mail.confirm), name="confirm"),
     path("mail/unsubscribe", declare(Rule.OPEN, mail.unsubscribe), name="unsubscribe"),
+    path("settings/second-factor", declare(Rule.OWN, second_factor.change), name="second-factor"),
     path("settings/data", declare(Rule.OWN, data.download), name="download"),
     path("settings/export", declare(Rule.OWN, exports.export), name="export"),
     path("settings/export/file", declare(Rule.OWN, exports.file), name="export-file"),

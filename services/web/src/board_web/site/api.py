@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.conf import settings
+from django.utils.timezone import get_current_timezone_name
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import AllowAny
@@ -22,6 +23,7 @@ class SiteOutput(serializers.Serializer[Any]):
     url = serializers.CharField(help_text="What links to the board's pages begin with.")
     is_public = serializers.BooleanField(help_text="Whether `url` is for other machines as well.")
     is_club = serializers.BooleanField(help_text="Whether the board serves a club rather than learners of Kafka.")
+    time_zone = serializers.CharField(help_text="Such as Asia/Seoul.")
 
 
 class SiteView(APIView):
@@ -34,6 +36,6 @@ class SiteView(APIView):
     def get(self, request: Request) -> Response:
         """Its name, its rules and its address."""
         site = current.site
-        found = {"name": site.name, "tagline": site.tagline, "rules": site.rules}
+        found = {"name": site.name, "tagline": site.tagline, "rules": site.rules, "time_zone": get_current_timezone_name()}
         audience = {"is_public": bool(settings.PUBLIC_URL), "is_club": mode.is_club()}
         return Response(SiteOutput({**found, "url": absolute(None, ""), **audience}).data)

@@ -50,7 +50,14 @@ def backup() -> Finding:
     if settings.HELM_RELEASE or settings.COMPOSE_BROKERS:  # In a container, stream the archive out; -T turns the terminal off.
         command = f"(umask 077; {board_command().replace(' --rm ', ' --rm -T ')} backup - > board-$(date +%F).zip)"
     advice = _("Make one with this command, and keep the file on another machine. The manual shows how to do that every night.")
-    if (note := _read("backup", "at", "is_complete")) is None:
+    note = _read("backup", "at", "is_complete")
+    failed_at, lacks_space = _read("failed-backup", "at", "lacks_space") or (0, False)
+    if failed_at > (note[0] if note else 0):
+        text = _("The nightly backup failed at %(time)s. It is tried again after three hours.") % _shown(failed_at)
+        advice = _("Check that its folder is writable, and read log/backup.log. This command makes one elsewhere:")
+        too_full = _("Its disk is too full. Free some space, or set BOARD_BACKUPS to a folder on another disk.")
+        return Finding(State.NEEDS_ATTENTION, text, too_full if lacks_space else advice, "" if lacks_space else command)
+    if note is None:
         # Only a data directory keeps notes permanently, so elsewhere a missing note proves nothing.
         state = State.NEEDS_ATTENTION if settings.DATA_DIRECTORY and not settings.HELM_RELEASE else State.UNKNOWN
         return Finding(state, _("No backup is on record."), advice, command)

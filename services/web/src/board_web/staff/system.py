@@ -13,7 +13,7 @@ from django.views.decorators.http import require_safe
 from board_web.accounts.models import User
 from board_web.mail import mail_status, smtp
 from board_web.moderation import reports
-from board_web.staff import health_notes, health_parts
+from board_web.staff import backups, health_notes, health_parts
 from board_web.staff.health_findings import Finding, State
 from board_web.ui.signed_in import for_staff
 
@@ -23,6 +23,7 @@ def checks(seconds: float | None = None) -> list[tuple[str, Finding]]:
     return [
         (_("Parts of the board"), health_parts.parts(seconds)),
         (_("Backup"), health_notes.backup()),
+        (_("Downloads of backups"), backups.recent_downloads()),
         (_("Waiting mail"), _mail()),
         (_("Purge of deleted content"), health_notes.purge()),
         (_("Free disk space"), health_notes.disk()),

@@ -36,7 +36,7 @@ HIDDEN = "article_hidden"
 # The error code for changes to a locked post and its comments.
 LOCKED = "article_locked"
 # Form fields with these prefixes are secret, and are never sent back.
-NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
+NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "code", "login-")
 # The WSGI environment key with the error code of a rejected upload, whose body was truncated (`pictures.receiving`).
 CUT = "board.cut"
 DISK_FULL = re.compile("disk is full|No space left on device")  # As SQLite says it, and as PostgreSQL and the system do.

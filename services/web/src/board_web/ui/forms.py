@@ -11,7 +11,7 @@ from django.utils.translation import gettext_lazy as _
 from servicekit.rest.normalizing import MARKS_MAX, TooManyMarks, nfc
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts import services
+from board_web.accounts import second_factor, services
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.clients.http import Refused
@@ -26,6 +26,7 @@ REQUIRED = {  # By field name: the message for an empty field.
     "reason": _("Give a reason."),
     "content": _("Enter some text."),
 }
+WRONG_CODE = _("This code is wrong or already used. Wait for the next one, and check your phone’s clock.")
 TOO_LONG = _("At most %(limit_value)d characters are allowed; this has %(show_value)d.")
 
 
@@ -175,6 +176,13 @@ class ZoneField(forms.ChoiceField):
 
 
 class LogInForm(Form):
+    code = forms.CharField(
+        label=_("Code"),
+        required=False,  # `second_factor.verify` decides whether one is needed.
+        max_length=second_factor.CODE_MAX,
+        help_text=_("The six digits from your authenticator app, or a recovery code."),
+        widget=forms.TextInput({"autocomplete": "one-time-code", "autocapitalize": "none"}),
+    )
     name = forms.CharField(
         label=_("Name or e-mail address"),
         max_length=EMAIL_MAX,
@@ -204,6 +212,10 @@ class ConfirmForm(Form):
             return False
         try:
             services.confirm_password(user, password=self.cleaned_data["password"], address=address)
+            if "code" in self.fields:
+                second_factor.verify(user, self.cleaned_data["code"])
+        except second_factor.WrongCode:
+            self.add_error("code", WRONG_CODE)
         except services.WrongPassword:
             self.add_error("password", gettext("The current password is incorrect."))
         except TooMany as error:
@@ -223,3 +235,7 @@ class ReasonForm(Form):
     def __init__(self, data: Any, *, is_required: bool = False, **options: Any) -> None:
         super().__init__(data, **options)
         self.fields["reason"].required = is_required
+
+
+class CodeForm(ConfirmForm):
+    code = LogInForm.base_fields["code"]

@@ -10,10 +10,10 @@ from django.contrib.auth import login
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.translation import gettext as _
 
-from board_web.accounts import limits, services
+from board_web.accounts import limits, second_factor, services
 from board_web.accounts.models import User
 from board_web.ui.errors import resend_page, staff_only
-from board_web.ui.forms import LogInForm
+from board_web.ui.forms import WRONG_CODE, LogInForm
 
 P = ParamSpec("P")
 PREFIX = "login"  # The prefix of the log-in fields that are added to a guest's submitted form.
@@ -32,18 +32,18 @@ def enter(request: HttpRequest, form: LogInForm) -> User | None:
         user = services.log_in(**form.cleaned_data, address=request.META["REMOTE_ADDR"])
     except services.Suspended as error:
         form.add_suspension(error)
-        return None
     except services.Waiting:
         form.add_error(None, _("Your account is waiting for approval. You can log in once staff have approved it."))
-        return None
     except services.WrongPassword:
         form.add_error(None, _("The name or password is incorrect."))
-        return None
+    except second_factor.WrongCode:
+        form.add_error("code", WRONG_CODE if form.cleaned_data["code"] else _("Enter your password again, together with a code."))
     except limits.TooMany as error:
         form.add_too_many(error)
-        return None
-    login(request, user)
-    return user
+    else:
+        login(request, user)
+        return user
+    return None
 
 
 def ask_to_log_in(request: HttpRequest) -> HttpResponse | None:

@@ -48,6 +48,7 @@ ACTIONS = {
     (log.USER, "approve"): _("Account approved"),
     (log.USER, "clear_profile"): _("Profile cleared"),
     (log.USER, "reset_link"): _("Link for a new password made"),
+    (log.USER, "download_backup"): _("Backup downloaded"),
     (log.USER, "delete_account"): _("Account deleted"),
 }
 

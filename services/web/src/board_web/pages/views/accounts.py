@@ -107,7 +107,7 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
     return form_page(request, "pages/sign_up.html", form, next=safe_next(request))
 
 
-@sensitive_post_parameters("password")
+@sensitive_post_parameters("password", "code")
 @require_http_methods(["GET", "HEAD", "POST"])
 def log_in(request: HttpRequest) -> HttpResponse:
     if user_of(request) is not None:

@@ -12,12 +12,13 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
 
-from board_web.accounts import limits, resetting
+from board_web.accounts import limits, resetting, second_factor
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.mail import reset_mail, smtp
 from board_web.personal.forms import ForgotForm, ResetForm
 from board_web.ui.errors import nobody
+from board_web.ui.forms import WRONG_CODE
 from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, user_of
@@ -49,7 +50,7 @@ def sent(request: HttpRequest) -> HttpResponse:
     return notice(request, _("Check your e-mail."), text, (reverse("pages:log-in"), _("Log in")))
 
 
-@sensitive_post_parameters("new_password")
+@sensitive_post_parameters("new_password", "code")
 @never_cache
 @require_http_methods(["GET", "HEAD", "POST"])
 def reset(request: HttpRequest) -> HttpResponse:
@@ -79,6 +80,10 @@ def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
             resetting.password_reset(key, **form.cleaned_data)
         except ValidationError as error:
             form.add_error("new_password", error)
+        except second_factor.WrongCode:
+            form.add_error("code", WRONG_CODE)
+        except limits.TooMany as error:
+            form.add_too_many(error)
         else:
             request.session.pop(KEY, None)
             return see_other(reverse("personal:reset-done"))
@@ -107,6 +112,7 @@ def hand_out(request: HttpRequest, user: User, name: str) -> HttpResponse:
     person = user_by_name(name)
     if person is None:
         return nobody(request)  # The 404 page for an unknown user.
-    link = resetting.link_hand_out(person, by=user) if request.method == "POST" and not person.is_staff else None
-    status = HTTPStatus.FORBIDDEN if person.is_staff else HTTPStatus.OK
+    is_refused = person.is_staff or second_factor.of(person) is not None
+    link = resetting.link_hand_out(person, by=user) if request.method == "POST" and not is_refused else None
+    status = HTTPStatus.FORBIDDEN if is_refused else HTTPStatus.OK
     return render(request, "personal/hand_out.html", {"person": person, "link": link}, status=status)

@@ -1,0 +1,152 @@
+"""Tests of the nightly backups. A shell script stands in for `board backup`, and a small server for web's `/v1/site`."""
+
+import json
+import os
+import shutil
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from board_cli.deployment import lock
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import Record
+from board_cli.errors import CliError
+from board_cli.supervisor import nightly_backups
+from board_cli.supervisor.nightly_backups import NightlyBackups
+from local_http import LocalHTTPServer
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+TOTAL, RESERVE = 100_000, 10_000
+WRITE = 'head -c 1000 /dev/zero >"$5"'  # $5 is the archive's path.
+
+
+@dataclass
+class Board:
+    layout: Layout
+    site: dict[str, Any]
+    script: Path
+    capacity: int = TOTAL  # The free bytes of the disk if there were no backups.
+
+    @property
+    def directory(self) -> Path:
+        return self.layout.data / "backups"
+
+    def names(self) -> list[str]:
+        return sorted(path.name for path in self.directory.glob("*"))
+
+    def has_old(self, *names: str) -> list[str]:
+        self.directory.mkdir(exist_ok=True)
+        for name in names:
+            (self.directory / name).write_bytes(bytes(1000))
+            os.utime(self.directory / name, (0, 0))
+        return list(names)
+
+    def night(self, script: str = WRITE) -> str:
+        """Let a new supervisor do what is due, and return the kind of the failure that it has noted."""
+        self.script.write_text(f"#!/bin/sh\n{script}\n")
+        self.script.chmod(0o700)
+        backups, note = NightlyBackups(self.layout), self.layout.data / "notes/failed-backup.json"
+        wait_until(lambda: backups.tick() or backups._child is None, "the end of the backup")
+        return "" if not note.exists() else "space" if json.loads(note.read_text())["lacks_space"] else "other"
+
+
+def days(count: int) -> list[str]:
+    return [f"nightly-2020-01-{day:02}T190000Z.zip" for day in range(1, count + 1)]
+
+
+@pytest.fixture
+def board(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Board]:
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(board.site).encode())
+
+    def disk_usage(path: Path) -> Any:
+        return SimpleNamespace(total=TOTAL, free=board.capacity - sum(file.stat().st_size for file in path.iterdir()))
+
+    with LocalHTTPServer(("127.0.0.1", 0), Handler) as web:
+        board = Board(Layout(tmp_path, web.server_port), {"is_club": True, "time_zone": "Asia/Seoul"}, tmp_path / "script")
+        board.layout.log_directory.mkdir()
+        monkeypatch.setattr(nightly_backups, "START_SECONDS", 0)
+        monkeypatch.setattr(sys, "executable", str(board.script))
+        monkeypatch.setattr(shutil, "disk_usage", disk_usage)
+        monkeypatch.delenv("BOARD_BACKUPS", raising=False)
+        threading.Thread(target=web.serve_forever, args=(0.01,), daemon=True).start()
+        yield board
+        web.shutdown()
+
+
+def test_one_backup_a_night_replaces_the_oldest_and_no_other_file(board: Board) -> None:
+    old = board.has_old("mine.zip", *days(7))
+    assert board.night() == ""
+    assert board.names()[:-1] == ["mine.zip", *old[2:]]
+    assert board.night("exit 1") == ""  # It did not run.
+
+
+@pytest.mark.parametrize(("zone", "hour", "is_due"), [("Asia/Seoul", 18, False), ("Asia/Seoul", 19, True), ("UTC", 19, False)])
+def test_night_is_at_four_in_the_boards_zone(board: Board, monkeypatch: Any, zone: str, hour: int, is_due: bool) -> None:
+    (name,), board.site["time_zone"] = board.has_old(*days(1)), zone
+    os.utime(board.directory / name, (0, datetime(2026, 3, 1, 12, tzinfo=UTC).timestamp()))
+    now = datetime(2026, 3, 1, hour, 30, tzinfo=UTC)
+    monkeypatch.setattr(nightly_backups, "datetime", SimpleNamespace(now=now.astimezone))
+    board.night()
+    assert len(board.names()) == 1 + is_due
+
+
+def test_learners_a_running_purge_and_the_setting_off_prevent_it(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+    purge = lock.take(Record(board.layout.data).lock_file)
+    assert (board.night(), board.names()) == ("", [])
+    purge.release()
+    board.site["is_club"] = False
+    assert (board.night(), board.names()) == ("", [])
+    board.site["is_club"] = True
+    monkeypatch.setenv("BOARD_BACKUPS", "off")
+    assert (board.night(), board.names()) == ("", [])
+
+
+def test_it_holds_the_purges_lock_and_can_be_pointed_elsewhere(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+    record, elsewhere = Record(board.layout.data), board.layout.data / "elsewhere"
+    monkeypatch.setenv("BOARD_BACKUPS", str(elsewhere))
+    assert board.night(f"test -e {record.lock_file} && {WRITE}") == "" and not record.is_running()
+    assert len(list(elsewhere.iterdir())) == 1 and elsewhere.stat().st_mode & 0o777 == 0o700
+
+
+@pytest.mark.parametrize("value", ["relative", "{}/uploads/b", "{}/keys", "{}/big/b"])
+def test_a_directory_that_would_be_backed_up_itself_is_refused(tmp_path: Path, monkeypatch: Any, value: str) -> None:
+    (tmp_path / "uploads").symlink_to(tmp_path / "big")
+    monkeypatch.setenv("BOARD_BACKUPS", value.format(tmp_path))
+    with pytest.raises(CliError, match="BOARD_BACKUPS"):
+        NightlyBackups(Layout(tmp_path))
+
+
+def test_a_killed_backup_is_noted_and_leaves_the_directory_as_it_was(board: Board) -> None:
+    old = board.has_old(*days(8))
+    assert board.night("echo part >backups/.unfinished-backup-1; kill -9 $$") == "other"
+    assert board.names() == old
+
+
+def test_an_incomplete_backup_does_not_replace_the_last_complete_one(board: Board) -> None:
+    old = board.has_old(days(1)[0], *(name.replace(".zip", ".incomplete.zip") for name in days(8)[1:]))
+    assert board.night(f"{WRITE}; exit 3") == ""
+    assert board.names()[:-1] == [old[0], *old[2:]] and board.names()[-1].endswith(".incomplete.zip")
+
+
+@pytest.mark.parametrize(("room", "failure", "kept"), [(3500, "", 2), (2500, "", 1), (1500, "space", 3)])
+def test_old_archives_make_room_but_not_in_vain(board: Board, room: int, failure: str, kept: int) -> None:
+    old, board.capacity = board.has_old(*days(3)), RESERVE + room
+    assert board.night() == failure
+    assert [name for name in board.names() if name in old] == old[-kept:]
+
+
+def test_a_backup_that_outgrows_the_disk_is_stopped(board: Board) -> None:
+    old, began = board.has_old(*days(1)), time.monotonic()
+    assert board.night(f"head -c {TOTAL} /dev/zero >backups/.unfinished-backup-1; exec sleep 60") == "space"
+    assert board.names() == old and time.monotonic() - began < 30

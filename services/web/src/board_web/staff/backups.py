@@ -1,0 +1,65 @@
+"""The download of the newest nightly backup, and how the other staff learn of it (ADR 0142)."""
+
+import os
+import shlex
+from contextlib import suppress
+from datetime import timedelta
+from pathlib import Path
+
+from board_rules.decisions.models import Decision
+from django.conf import settings
+from django.http import FileResponse, HttpRequest, HttpResponse
+from django.urls import reverse
+from django.utils import timezone
+from django.utils.translation import gettext as _
+from django.utils.translation import gettext_lazy
+from django.views.decorators.cache import never_cache
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_http_methods
+
+from board_web import deployment, task_rows
+from board_web.accounts import second_factor, selectors, standing
+from board_web.accounts.models import User
+from board_web.mail import mailer
+from board_web.staff.health_findings import Finding, State
+from board_web.ui.forms import CodeForm
+from board_web.ui.responses import form_page
+from board_web.ui.signed_in import for_staff
+
+ACTION, REPORTED = "download_backup", timedelta(days=7)  # The action in the moderation log, and how long it needs attention.
+TOLD = gettext_lazy("%(names)s downloaded a backup with all private data. If that was not agreed, tell the server’s owner.")
+
+
+@sensitive_post_parameters("password", "code")
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def download(request: HttpRequest, user: User) -> HttpResponse:
+    directory = Path(os.environ.get("BOARD_BACKUPS", "").strip() or Path(settings.DATA_DIRECTORY, "backups"))
+    path = max(directory.glob("nightly-*.zip"), default=None) if directory.is_absolute() else None
+    is_allowed = (factor := second_factor.of(user)) is not None and factor.may_download
+    form = CodeForm(request.POST or None)
+    if not (path and is_allowed and form.is_confirmed_by(user, request.META["REMOTE_ADDR"])):
+        command = f"{deployment.board_command('staff')} {shlex.quote(user.name)} --backups allow"
+        return form_page(request, "staff/backup.html", form, path=path, is_allowed=is_allowed, command=command)
+    decision = standing.draft(ACTION, user, user, "")
+    with standing.deciding(user, user):
+        decision.save(force_insert=True)
+    # The mails go out before the file, so the downloader cannot cancel them afterwards.
+    with suppress(task_rows.TryAgain), mailer.Mailer() as server:
+        for other in User.objects.filter(is_staff=True).exclude(id=user.id).exclude(email=""):
+            with suppress(mailer.Deferred):
+                server.send("backup mail", other, mailer.compose(other, _("Backup downloaded"), [TOLD % {"names": user.name}]))
+    response = FileResponse(path.open("rb"), as_attachment=True, content_type="application/zip")
+    response.block_size = 1 << 16
+    return response  # type: ignore[return-value]  # The decorators only pass it on.
+
+
+def recent_downloads() -> Finding:
+    """Read the moderation log, whose entries nobody can remove, not even by deleting their account."""
+    recent = Decision.objects.filter(action=ACTION, created_at__gt=timezone.now() - REPORTED)
+    link = reverse("staff:backup"), _("Download a backup")
+    if not (names := selectors.names_of(recent.values_list("subject_id", flat=True))):
+        return Finding(State.WELL, _("Nobody has downloaded a backup in the last seven days."), link=link)
+    text = TOLD % {"names": ", ".join(name or _("former member") for name in names.values())}
+    return Finding(State.NEEDS_ATTENTION, text, link=link)
