@@ -248,7 +248,7 @@ FOR_STAFF = {
     *_routes(
         "web",
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
-        /mod/overview /mod/settings /mod/mail /mod/system /mod/backup
+        /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
         /mod/delete/{name} /a/{article_id}/announce""",
     ),

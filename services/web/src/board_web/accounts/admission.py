@@ -13,15 +13,17 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import F, QuerySet
 from django.urls import reverse
-from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldForbidden
 
+from board_web.accounts import events
 from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
 from board_web.accounts.set_up import digest_of
 
 OPEN, BY_INVITATION, CLOSED = MODES = ("open", "invitation", "closed")
 DAYS_DEFAULT = 7
 DAYS_MAX = 90
+PERSONAL_LIFETIME = timedelta(days=30)  # The text of the mail repeats this.
 INVITATIONS_MAX = 500
 USES_MAX = 1000
 CODE_BYTES = 16
@@ -99,12 +101,19 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
     note = note.encode(errors="replace").decode()  # A shell may pass bytes that are not valid UTF-8.
     code, end = secrets.token_hex(CODE_BYTES), now() + timedelta(days=days)
     with unit_of_work():
-        if unused().count() >= INVITATIONS_MAX:
+        if unused().filter(delivery="").count() >= INVITATIONS_MAX:
             raise BadInput("days", f"{INVITATIONS_MAX} invitations are unused; revoke some at /mod/sign-up", "too_many")
         Invitation.objects.create(
             digest=digest_of(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end, uses_left=uses
         )
     return reverse("pages:sign-up", query={"invitation": code})
+
+
+def replace_code(invitations: QuerySet[Invitation], delivery: str, **changes: object) -> str | None:
+    """Give one invitation a new code, which ends its old link. Return the new link's path, or None if no row matches."""
+    with unit_of_work():
+        count = invitations.update(digest=digest_of(code := secrets.token_hex(CODE_BYTES)), delivery=delivery, **changes)
+    return reverse("pages:sign-up", query={"invitation": code}) if count else None
 
 
 def unused() -> QuerySet[Invitation]:
@@ -113,8 +122,14 @@ def unused() -> QuerySet[Invitation]:
 
 
 def revoke(invitation_id: int) -> None:
+    """Delete an invitation. For a personal one, an event about its creator tells the purge that there is something to erase."""
     with unit_of_work():
-        Invitation.objects.filter(id=invitation_id).delete()
+        row = Invitation.objects.filter(id=invitation_id)
+        if creator := User.objects.select_for_update().filter(id__in=row.exclude(delivery="").values("created_by")).first():
+            creator.version += 1
+            creator.save(update_fields=["version"])
+            publish(events.updated(creator))
+        row.delete()
 
 
 def admit(given: str) -> Invitation | None:

@@ -7,7 +7,7 @@ from django.conf import settings
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
 
-from board_web.accounts import revoking
+from board_web.accounts import admission, revoking
 from board_web.accounts.models import Attempts, Invitation
 
 INTERVAL_SECONDS = 3600.0
@@ -28,7 +28,8 @@ class Sweeper(LeaderPeriodic):
 def sweep() -> None:
     import_module(settings.SESSION_ENGINE).SessionStore.clear_expired()
     Attempts.objects.filter(ends_at__lte=now()).delete()
-    Invitation.objects.filter(expires_at__lte=now()).delete()
+    for invitation in Invitation.objects.filter(expires_at__lte=now()):
+        admission.revoke(invitation.id)
     revoking.forget_expired()
 
 

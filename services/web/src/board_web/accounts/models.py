@@ -148,6 +148,12 @@ class SignUpMode(models.Model):
         db_table = "account_sign_up_mode"
 
 
+class Delivery(models.TextChoices):
+    """How a personal invitation reaches its person: as a link that staff pass on, or as a mail in one of four states."""
+
+    LINK, WAITING, SENDING, SENT, FAILED = "link", "waiting", "sending", "sent", "failed"
+
+
 class Invitation(models.Model):
     """An invitation link with uses left. Only the SHA-256 of its code is stored."""
 
@@ -157,6 +163,10 @@ class Invitation(models.Model):
     makes_staff = models.BooleanField(default=False)  # Only the operator can create such invitations.
     created_by = models.ForeignKey(User, null=True, on_delete=models.CASCADE)  # None if made on the command line.
     expires_at = models.DateTimeField()
+    # These are empty unless the invitation is personal, from a member list. Its note is then the person's name.
+    delivery = models.CharField(max_length=8, default="", db_default="")  # A `Delivery`.
+    email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
+    language = models.CharField(max_length=16, default="", db_default="")
 
     class Meta:
         db_table = "account_invitation"

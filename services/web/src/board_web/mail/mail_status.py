@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from servicekit.outbox.publishing import now
 
-from board_web.mail.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail, SentMail
+from board_web.mail.models import ApprovalMail, ConfirmationMail, MailBatch, MailItem, ResetMail, SentMail
 
 
 def problem() -> str | None:
@@ -16,7 +16,7 @@ def failure() -> str | None:
     """Return the latest error among the mails that wait for a retry, or None if there is none."""
     first, *others = (
         model._default_manager.filter(due_at__isnull=False, failure__isnull=False).values_list("due_at", "failure")
-        for model in (MailItem, ResetMail, ConfirmationMail, ApprovalMail)
+        for model in (MailItem, ResetMail, ConfirmationMail, ApprovalMail, MailBatch)
     )
     latest = first.union(*others, all=True).order_by("-due_at").first()
     return str(latest[1]) if latest else None

@@ -18,7 +18,7 @@ from servicekit.rest.problems import Unavailable
 
 from board_web import task_rows
 from board_web.clients.http import Refused
-from board_web.mail import mailer
+from board_web.mail import invitation_mail, mailer
 from board_web.mail.models import Frequency, MailBatch, MailItem, SentMail, Subscription
 from board_web.notifications import service
 
@@ -44,7 +44,8 @@ def _due() -> QuerySet[MailItem]:
 def begin_batch(*, is_bulk: bool) -> None:
     """Enqueue a batch if such mail is due and no batch is pending. Raises IntegrityError if another process is faster."""
     batches = MailBatch.objects.filter(is_bulk=is_bulk)
-    if _due().filter(is_bulk=is_bulk).exists() and not batches.exclude(due_at=None).exists():
+    is_due = _due().filter(is_bulk=is_bulk).exists() or (is_bulk and invitation_mail.waiting().exists())
+    if is_due and not batches.exclude(due_at=None).exists():
         with unit_of_work():
             batches.filter(due_at=None).delete()  # A batch that was given up. Only one row for each `is_bulk` may exist.
             BATCHES.begin(MailBatch(is_bulk=is_bulk))
@@ -59,6 +60,9 @@ def _send_batch(batch: MailBatch) -> None:
         for user_id in dict.fromkeys(in_order.values_list("subscription_id", flat=True)[:MAILS_MAX]):
             if not sending.is_over:
                 sending.send_due(user_id)
+        while batch.is_bulk and not sending.is_over and (invitation := invitation_mail.waiting().last()):
+            invitation_mail.send(server, invitation)
+            sending.sent += 1
     if sending.refused and not sending.sent and _due().filter(is_bulk=batch.is_bulk).exists():
         # The server has probably hit a sending quota. Retrying the task with back-off keeps a long queue from hammering it.
         raise task_rows.TryAgain(f"the mail server has taken none of {sending.refused} notification mails")

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from django.conf import settings
 from django.core import signing
 from django.db import connection
+from django.db.migrations.recorder import MigrationRecorder
 from django.urls import reverse
 from django.utils import timezone, translation
 from django.utils.translation import gettext as _
@@ -14,7 +15,7 @@ from servicekit.rest.fields import parse_id
 
 from board_web import deployment, task_rows
 from board_web.accounts import limits
-from board_web.accounts.models import User
+from board_web.accounts.models import Delivery, Invitation, User
 from board_web.accounts.signals import address_confirmed
 from board_web.mail import mailer, smtp
 from board_web.mail.mail_html import Link
@@ -138,6 +139,8 @@ def skip_restored_mail() -> None:
     tables = connection.introspection.table_names()
     if MailServer._meta.db_table in tables:
         MailServer.objects.update(place="")  # A server is used only by the deployment that its `place` names.
+    if MigrationRecorder.Migration.objects.filter(name__endswith="_personal_invitations").exists():
+        Invitation.objects.filter(delivery__in=(Delivery.WAITING, Delivery.SENDING)).update(delivery=Delivery.FAILED)
     if ApprovalMail._meta.db_table in tables:
         ApprovalMail.objects.update(due_at=None)  # A row without `due_at` counts as finished.
     if Subscription._meta.db_table in tables:

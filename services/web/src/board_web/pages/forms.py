@@ -52,8 +52,8 @@ class SignUpForm(Form):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        # A board that sends no mail has no use for an address.
-        if smtp.is_configured():
+        # A board that sends no mail has no use for an address, but keeps the one from its member list for later.
+        if smtp.is_configured() or self.initial.get("email"):
             self.fields["email"], self.fields["frequency"] = EmailField(), offer()
 
     def clean_name(self) -> str:

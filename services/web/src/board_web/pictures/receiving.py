@@ -32,7 +32,9 @@ from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestTh
 from board_web.ui.errors import API, CUT
 
 # The routes that accept uploads. In them, /b/ is a board, /a/ a post and /c/ a comment.
-PATHS = re.compile(r"/v1/(pictures|files)|/pictures|/settings/profile|/mod/site|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
+PATHS = re.compile(
+    r"/v1/(pictures|files)|/pictures|/settings/profile|/mod/(site|list)|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit"
+)
 _FILE_PART = re.compile(rb'; filename="[^"]')  # Matches a chosen file. An unused file input is sent with an empty name.
 BEGINNING_BYTES = 1 << 20  # Room for the longest text and the other fields of a form.
 REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES

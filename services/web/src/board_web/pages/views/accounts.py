@@ -20,7 +20,7 @@ from django.views.decorators.http import require_http_methods
 from servicekit.rest.problems import BadInput, Unavailable
 
 from board_web.accounts import admission, limits, services
-from board_web.accounts.models import User
+from board_web.accounts.models import Delivery, User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.mail import subscriptions
@@ -72,15 +72,17 @@ def sign_up(request: HttpRequest) -> HttpResponse:
         return see_other(safe_next(request))
     invitation = request.POST.get("invitation") or request.GET.get("invitation", "")
     try:
-        admission.admit(invitation)  # Checks that sign-up is open, or that the invitation is valid.
-        return _sign_up(request, SignUpForm(request.POST or None, initial={"invitation": invitation}))
+        valid = admission.admit(invitation)  # Checks that sign-up is open, or that the invitation is valid.
+        person = {"name": valid.note, "email": valid.email} if valid and valid.delivery else {}
+        form = SignUpForm(request.POST or None, initial={"invitation": invitation, **person})
+        return _sign_up(request, form, valid.email if valid and valid.delivery in (Delivery.SENDING, Delivery.SENT) else "")
     except admission.NotAdmitted as error:
         # A visitor who only followed the menu's link has tried nothing, so that is not a 403.
         status = HTTPStatus.FORBIDDEN if invitation or request.method == "POST" else HTTPStatus.OK
         return render(request, "pages/not_admitted.html", {"code": error.code, "next": safe_next(request)}, status=status)
 
 
-def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
+def _sign_up(request: HttpRequest, form: SignUpForm, mailed_to: str) -> HttpResponse:
     """Process the sign-up form. Raises admission.NotAdmitted if somebody else has just used up the invitation."""
     if form.is_valid():
         frequency = form.cleaned_data.pop("frequency", "")
@@ -97,6 +99,8 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
+            if mailed_to and user.email.lower() == mailed_to.lower():  # Only the reader of that mailbox had the link.
+                subscriptions.confirm(user)
             if frequency:
                 with suppress(limits.TooMany):  # The home page offers another link.
                     subscriptions.ask_to_confirm(subscriptions.choose(user, frequency=frequency, is_limited=True))

@@ -7,11 +7,14 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse_lazy
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
+from django.views.decorators.cache import cache_control
 from django.views.decorators.http import require_http_methods, require_POST
+from servicekit.outbox.publishing import now
+from servicekit.rest.fields import parse_id
 from servicekit.rest.problems import BadInput
 
 from board_web.accounts import admission
-from board_web.accounts.models import NOTE_MAX, User
+from board_web.accounts.models import NOTE_MAX, Delivery, User
 from board_web.deployment import absolute
 from board_web.site.current import current
 from board_web.site.models import Step
@@ -47,16 +50,10 @@ class InvitationForm(Form):
 
 
 def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpResponse:
-    invitations = admission.unused().select_related("created_by")
-    return form_page(
-        request,
-        "pages/admission.html",
-        form,
-        mode_name=MODES[admission.mode()],
-        invitations=invitations,
-        is_closed=admission.mode() == admission.CLOSED,
-        **context,
-    )
+    invitations = admission.unused().select_related("created_by").order_by("delivery", "-id")  # Failed mails come early.
+    mode = admission.mode()
+    context |= {"mode_name": MODES[mode], "invitations": invitations, "is_closed": mode == admission.CLOSED}
+    return form_page(request, "pages/admission.html", form, **context)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -71,12 +68,15 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     return _page(request, InvitationForm())
 
 
+@cache_control(no_store=True)
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def invite(request: HttpRequest, user: User) -> HttpResponse:
     """Create an invitation. Its link is shown in this response, because a redirect would require storing it."""
     if request.method != "POST":
         return see_other(PAGE)
+    if "link" in request.POST or "mail" in request.POST:
+        return _again(request)
     form = InvitationForm(request.POST)
     if not form.is_valid():
         return _page(request, form)
@@ -86,9 +86,18 @@ def invite(request: HttpRequest, user: User) -> HttpResponse:
         form.add_error(None, gettext("There are too many unused invitations. Revoke some first."))
         return _page(request, form)
     current.mark_saved(Step.INVITED)
-    response = _page(request, InvitationForm(), link=absolute(request, path), uses=form.cleaned_data["uses"])
-    response["Cache-Control"] = "no-store"
-    return response
+    return _page(request, InvitationForm(), link=absolute(request, path), uses=form.cleaned_data["uses"])
+
+
+def _again(request: HttpRequest) -> HttpResponse:
+    """Show a new link for the personal invitation whose id is in `link`, or queue the mail of the one in `mail` again."""
+    invitation_id = parse_id(request.POST.get("link") or request.POST.get("mail", "")) or 0
+    chosen = admission.unused().exclude(delivery="").filter(id=invitation_id)
+    delivery = Delivery.LINK if "link" in request.POST or chosen.filter(email="") else Delivery.WAITING
+    path = admission.replace_code(chosen, delivery, expires_at=now() + admission.PERSONAL_LIFETIME)
+    if path and delivery == Delivery.LINK:
+        return _page(request, InvitationForm(), link=absolute(request, path))
+    return see_other(f"{PAGE}?saved=1#unused")
 
 
 @require_POST
