@@ -13,6 +13,7 @@ an SMTP command to its error reply. If `refused_text` is set, only mails that co
 import email
 import email.policy
 import html
+import io
 import re
 import threading
 from datetime import timedelta
@@ -38,6 +39,7 @@ from django.utils import timezone
 from mail_club import EDITED_AT, SITE, Club, club
 from mail_server import text_of
 from page_visitor import PASSWORD, Visitor
+from PIL import Image
 from private_reading import Reading, reading
 from servicekit.outbox.publishing import now, unit_of_work
 from web_tasks import run_tasks
@@ -329,7 +331,8 @@ def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeyp
         # Members see no Kafka terms, in English or in Korean.
         assert not re.search("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", plain + page, re.IGNORECASE)
     (digest,) = (text_of(message, "html") for message in messages if message["List-Unsubscribe"])
-    assert f"{html.escape(markup)} first" in digest and '<div dir="auto">שלום</div>' in digest and "second" in digest
+    assert f"{html.escape(markup, quote=False)} first" in digest and "second" in digest
+    assert re.search(r'<p dir="(auto|rtl)"[^>]*>שלום</p>', digest)
     # The right-to-left name is wrapped in Unicode isolates, so that it cannot reorder the text around it.
     assert "\u2068مريم\u2069" in text_of(messages[0], "html")
 
@@ -349,3 +352,45 @@ def test_confirming_creates_a_silent_subscription_and_tells_receivers_in_its_tra
     subscriptions.confirm(member)
     club.notify("first")
     assert Subscription.objects.get().is_confirmed and club.new_mail() == []
+
+
+def test_html_part_is_formatted_like_the_post_and_leads_to_it(club: Club) -> None:
+    club.subscribe()
+    picture = "/pictures/1750358401800d2a0eaf207d-1600x1200.jpg"
+    source = f"**Sunday**, not ~~Saturday~~. [Hut](https://example.org/?a=1&b=2), [rules](/rules)\n\n![<i>top]({picture})"
+    club.write("1", f"{source}\n\n| Car | Seats |\n|---|---|\n| Jun | 3 |", is_comment=False)
+    (text,) = club.new_mail()
+    page = re.sub(r' (style|rel|dir)="[^"]*"', "", text_of(club.messages()[0], "html"))
+    for expected in (
+        f'<h1><a href="{SITE}/a/1">Hike</a></h1>',
+        "<strong>Sunday</strong>, not <s>Saturday</s>",
+        f'<a href="https://example.org/?a=1&amp;b=2">Hut</a>, <a href="{SITE}/rules">rules</a>',
+        f'<a href="{SITE}/a/1">[Picture: &lt;i&gt;top]</a>',
+        "<th>Car</th>",
+        f'<a href="{SITE}/a/1">Open the post</a>',
+    ):
+        assert expected in page
+    assert "<img" not in page and "/pictures/" not in page and "| Jun | 3 |" in text and "~~Saturday~~" in text
+
+
+def test_a_long_text_is_cut_between_tags_and_a_huge_table_is_plain(club: Club) -> None:
+    club.subscribe()
+    club.write("1", f"**{'word ' * 2000}end**", is_comment=False)
+    club.write("2", "|a|b|\n|-|-|\n" + "|1|2|\n" * 1000, is_comment=False)
+    club.new_mail()
+    long, table = (text_of(message, "html") for message in club.messages())
+    assert "…</strong></p>" in long and "end</strong>" not in long
+    assert "| 1 | 2 |" in table and "<th" not in table
+
+
+def test_the_logo_is_embedded_as_a_small_png(club: Club, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(current, "site", current.site)
+    Image.new("RGB", (384, 192), "navy").save(logo := io.BytesIO(), "WEBP")
+    current.change(logo=logo.getvalue(), logo_hash="1")
+    club.subscribe()
+    (message,) = club.messages()
+    (part,) = message.iter_attachments()
+    assert (message.get_content_type(), message.get_param("type")) == ("multipart/related", "multipart/alternative")
+    assert f'src="cid:{part["Content-ID"].strip("<>")}"' in text_of(message, "html")
+    with Image.open(io.BytesIO(part.get_content())) as embedded:
+        assert (embedded.format, embedded.size) == ("PNG", (128, 64))

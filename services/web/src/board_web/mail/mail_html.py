@@ -1,11 +1,17 @@
 """Renders the HTML alternative of a mail. It loads no external resources, so it tracks nobody and needs no log-in."""
 
+import re
+from html import escape, unescape
 from typing import Any, NamedTuple
 
+import nh3
 from django.template.loader import render_to_string
+from django.utils.safestring import mark_safe
+from django.utils.text import Truncator
 from django.utils.translation import get_language
 
-from board_web.markup import direction
+from board_web import deployment
+from board_web.markup import direction, markdown, plain_text
 from board_web.site.models import Accent, Site
 from board_web.ui import people
 
@@ -30,6 +36,16 @@ AVATARS = {
     "c6": ("#e9deff", "#5f4589"),
     "c7": ("#fdd8ec", "#7e3963"),
 }
+# Inline styles for users' texts, because many mail programs drop a stylesheet. They suit a light and a dark ground.
+STYLES = {
+    **dict.fromkeys(("p", "ul", "ol", "h3", "h4", "h5", "h6"), "margin:10px 0"),
+    **dict.fromkeys(("th", "td"), "padding:4px 12px 4px 0;border-bottom:1px solid #a5a8ac;text-align:start"),
+    "table": "margin:10px 0;border-collapse:collapse",
+    "blockquote": "margin:10px 0;padding:0 14px;border-left:3px solid #a5a8ac",
+    "pre": "padding:10px;border:1px solid #a5a8ac;border-radius:10px;white-space:pre-wrap",
+}
+HTML_MAX = 50_000  # A text with more HTML, such as a huge table, is shown as plain text.
+_PICTURE = re.compile(r'<img src="[^"]*" alt="([^"]*)"(?: \w+="[^"]*")*>')
 
 
 class Link(NamedTuple):
@@ -38,13 +54,14 @@ class Link(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """One notification, as plain text. Any part may be empty."""
+    """One notification. Any part may be empty, and only `html` is not plain text."""
 
     writer_id: int
     writer: str
     text: str
     reason: str  # Staff's reason, if it is about a moderation decision.
     url: str
+    html: str = ""  # The text, from `formatted`.
 
     @property
     def initial(self) -> str:
@@ -66,6 +83,22 @@ class Section(NamedTuple):
     headline: str
     title: str
     entries: list[Entry]
+
+
+def formatted(text: str, url: str, limit: int) -> str:
+    """Return safe HTML of a text's first `limit` characters, or "" if it is too large or too costly to format."""
+
+    def absolute(tag: str, name: str, value: str) -> str:
+        if name != "href" or not value.startswith(("/", "#")):
+            return value
+        return url if value.startswith(("/pictures/", "#")) else deployment.absolute(None, value)
+
+    # Each picture becomes a short link to the text's page at `url`, where the board checks who may see it.
+    html = _PICTURE.sub(lambda tag: escape(plain_text.picture_text(unescape(tag[1]))), markdown.render(text, top_heading=3))
+    styles = {tag: {"style": style} for tag, style in STYLES.items()}
+    cleaner = nh3.Cleaner(markdown.TAGS - {"img"}, None, markdown.ATTRIBUTES, absolute, set_tag_attribute_values=styles)
+    clean = cleaner.clean(Truncator(html).chars(limit, html=True))
+    return "" if len(clean) > HTML_MAX or html.startswith(markdown.UNFORMATTED) else mark_safe(clean)  # noqa: S308 - by nh3
 
 
 def render(site: Site, reader: str, heading: str, paragraphs: list[str], **parts: Any) -> str:

@@ -20,7 +20,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.schemas import Article, Notification, NotificationPage
 from board_web.mail import mailer
-from board_web.mail.mail_html import Entry, Link, Section
+from board_web.mail.mail_html import Entry, Link, Section, formatted
 from board_web.mail.models import Frequency, MailItem, Subscription
 from board_web.markup import direction, markdown
 from board_web.notifications.wording import address_of, headline
@@ -125,24 +125,28 @@ def message_for(subscription: Subscription, found: NotificationPage) -> EmailMes
         _("Choose how often you get e-mail: %(link)s") % {"link": settings_url},
         _("Unsubscribe: %(link)s") % {"link": unsubscribe},
     )
-    summary = ngettext("%(count)d new notification", "%(count)d new notifications", count) % {"count": count}
+    heading = ngettext("%(count)d new notification", "%(count)d new notifications", count) % {"count": count}
     headers = {"List-Unsubscribe": f"<{unsubscribe}>", "List-Unsubscribe-Post": "List-Unsubscribe=One-Click"}
+    button = all_link = Link(_("See all notifications"), list_url)
     if len(posts) == 1 and items[0]["article_id"]:
         # The subject is the post's title, because some mail programs thread only mails with the same subject.
         subject = direction.one_line(items[0]["title"] or "") or _heading(sections[0])
         headers |= _thread_headers(subscription.user, items)
+        if url := sections[0].entries[0].url:
+            heading, button = subject, Link(_("Open the post"), url)
     else:
-        subject = _heading(sections[0]) if len(sections) == 1 else summary
+        subject = _heading(sections[0]) if len(sections) == 1 else heading
     return mailer.compose(
         subscription.user,
         subject,
         [*paragraphs, *overflow, "\n".join(footer)],
         headers,
-        heading=summary,
+        heading=heading,
+        post_url="" if button is all_link else button.url,
         sections=sections,
-        content=[*overflow, list_url],
-        button=Link(_("See all notifications"), list_url),
-        footer=[Link(_("Choose how often you get e-mail"), settings_url), Link(_("Unsubscribe"), unsubscribe)],
+        content=[*overflow, button.url],
+        button=button,
+        footer=[all_link, Link(_("Choose how often you get e-mail"), settings_url), Link(_("Unsubscribe"), unsubscribe)],
     )
 
 
@@ -163,7 +167,8 @@ def _section(items: list[Notification], names: dict[int, str]) -> Section:
         path = address_of(item, item["first_comment_id"])
         text = markdown.as_text(item["excerpt"], TEXT_MAX) if item["excerpt"] else ""
         url = deployment.absolute(None, path) if path else ""
-        entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url))
+        html = formatted(item["excerpt"], url, TEXT_MAX) if text else ""
+        entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url, html))
     section_headline = headline(items[0] | {"count": sum(item["count"] for item in items)})
     return Section(section_headline, direction.one_line(items[0]["title"] or ""), entries)
 

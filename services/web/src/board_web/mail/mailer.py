@@ -13,8 +13,11 @@ from contextlib import suppress
 from datetime import timedelta
 from email.errors import MessageError
 from email.header import Header
+from email.mime.image import MIMEImage
 from email.utils import make_msgid
+from functools import lru_cache
 from ipaddress import ip_address
+from subprocess import SubprocessError
 from typing import Any, Self, cast
 from urllib.parse import urlsplit
 
@@ -32,6 +35,7 @@ from board_web.mail.models import SentMail
 from board_web.mail.smtp import URL_VARIABLE
 from board_web.mail.smtp_replies import PERMANENT
 from board_web.markup.direction import one_line
+from board_web.pictures import converting, thumbnails
 from board_web.site.current import current
 
 __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "key_of", "message_id"]
@@ -105,6 +109,8 @@ class _Backend(EmailBackend):
 class _Message(EmailMultiAlternatives):
     """A mail with only 7-bit lines, which every server accepts (RFC 6152)."""
 
+    mixed_subtype = 'related; type="multipart/alternative"'  # The only attachment is the logo of the HTML part (RFC 2387).
+
     def message(self, **options: Any) -> Any:
         mime = super().message(**options)
         for part in mime.walk():
@@ -127,10 +133,25 @@ def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, 
     `html` goes to `mail_html.render`. In the HTML version only, its `heading` and `content` replace `subject` and `paragraphs`.
     """
     site = current.load()  # Reloaded for each mail, because nothing refreshes the worker's cache of the site's settings.
+    html["has_logo"] = logo = _logo(bytes(site.logo)) if site.logo else b""
     page = mail_html.render(site, user.name, html.pop("heading", subject), html.pop("content", paragraphs), **html)
     subject = " ".join(f"[{one_line(site.name).strip()}] {subject}".split())
     headers = {"Auto-Submitted": "auto-generated", "Message-ID": make_msgid(domain=_host_name()), **(headers or {})}
-    return _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers, alternatives=[(page, "text/html")])
+    message = _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers)
+    message.attach_alternative(page, "text/html")
+    if logo:
+        part = MIMEImage(logo, "png")
+        part["Content-ID"], part["Content-Disposition"] = "<logo@board>", 'inline; filename="logo.png"'
+        message.attach(part)
+    return message
+
+
+@lru_cache(1)
+def _logo(webp: bytes) -> bytes:
+    """Return the logo as PNG, because not all mail programs show WebP. It is empty if converting fails."""
+    with suppress(OSError, SubprocessError), converting.decoder_lock:
+        return thumbnails.crop(webp, whole=True, for_mail=True)
+    return b""
 
 
 def send_test(server: smtp.Server, message: EmailMessage) -> None:

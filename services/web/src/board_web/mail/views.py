@@ -45,8 +45,7 @@ def choose(request: HttpRequest, user: User) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
-            result = f"{request.path}?{'sent' if is_sent else 'saved'}=1"
-            return see_other(reverse("pages:home") if "home" in request.GET else result)
+            return see_other("/" if "home" in request.GET else f"{request.path}?{'sent' if is_sent else 'saved'}=1")
     return form_page(request, "mail/mail.html", form, is_confirmed=current.is_confirmed)
 
 

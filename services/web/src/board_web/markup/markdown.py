@@ -32,7 +32,7 @@ ATTRIBUTES = {
 SCHEMES = {"http", "https", "mailto"}
 _LINE_END = re.compile("\r\n?|[\v\f\x85\u2028\u2029]")  # Word processors end a line within a paragraph with a vertical tab.
 _OWN_PATH = re.compile("/(?!/)")  # A path on this site.
-_UNFORMATTED = '<p class="plain-text" dir="auto">'
+UNFORMATTED = '<p class="plain-text" dir="auto">'
 # Matches a truncated `![alt](/pictures/…` at the end of a text, as in excerpts that release 0.12 or earlier has stored.
 _CUT_PICTURE = re.compile(r"!\[((?:[^][\\]|\\.)*+)\]\(/p[\w/.-]*$")
 _parser = parser.make()
@@ -46,7 +46,7 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
     try:
         return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
     except TooExpensive:
-        return mark_safe(f"{_UNFORMATTED}{escape(text, quote=False)}</p>")  # noqa: S308 - escaped
+        return mark_safe(f"{UNFORMATTED}{escape(text, quote=False)}</p>")  # noqa: S308 - escaped
 
 
 def _formatted(text: str, top_heading: int) -> str:
@@ -77,5 +77,5 @@ def as_text(text: str, limit: int) -> str:
 def _plain_lines(text: str, address_of: Callable[[str], str]) -> list[excerpts.Line]:
     """Return the rendered text's lines, or the source's lines if it is too expensive to format or renders as nothing."""
     html = render(_CUT_PICTURE.sub(r"[\1]", text), top_heading=2)
-    lines = [] if html.startswith(_UNFORMATTED) else plain_text.lines_of(html, address_of)
+    lines = [] if html.startswith(UNFORMATTED) else plain_text.lines_of(html, address_of)
     return lines or [line._replace(text=direction.one_line(line.text)) for line in excerpts.lines_of(text)]

@@ -59,7 +59,7 @@ class _Writer(HTMLParser):
         elif tag == "a":
             self._target, self._link_start = attributes.get("href", ""), len(self._text)
         elif tag == "img":
-            self._text += _picture_text(attributes.get("alt", ""))
+            self._text += picture_text(attributes.get("alt", ""))
         elif not self._is_code:
             self._text += _MARKS.get(tag, "")
 
@@ -128,7 +128,7 @@ def _bare(address: str) -> str:
     return unquote(address).removeprefix("mailto:").removeprefix("https://").removeprefix("http://")
 
 
-def _picture_text(description: str) -> str:
+def picture_text(description: str) -> str:
     """Put a picture's description in brackets, so that it is not read as part of a sentence."""
     if description in _default_descriptions():
         return f"[{description}]"

@@ -52,7 +52,9 @@ def main() -> None:
         if whole:  # A margin keeps the logo off the edge of its ground.
             image = _scaled(ImageOps.expand(image, image.height // 6), whole=True)
         image = Image.alpha_composite(Image.new("RGBA", image.size, ground), image)
-    image.save(sys.stdout.buffer, "WEBP")
+    if for_mail := "--mail" in sys.argv:  # Every mail carries the logo, so it has only twice the displayed size.
+        image.thumbnail((SIDE, SIDE // LOGO_RATIO_MAX), Image.Resampling.LANCZOS)
+    image.save(sys.stdout.buffer, "PNG" if for_mail else "WEBP")
 
 
 if __name__ == "__main__":

@@ -77,7 +77,7 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
         raise NotTaken("not_stored") from error
 
 
-def crop(converted: bytes, *, whole: bool = False) -> bytes:
+def crop(converted: bytes, *, whole: bool = False, for_mail: bool = False) -> bytes:
     """Crop a re-encoded picture to a square, or with `whole` only scale it. Raises OSError or SubprocessError on failure."""
-    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *(["--whole"] if whole else [])]
+    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *["--whole"] * whole, *["--mail"] * for_mail]
     return subprocess.check_output(command, input=converted, env=converting.environment(), timeout=CROP_SECONDS)
