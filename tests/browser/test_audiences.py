@@ -82,14 +82,14 @@ def new_tab(writer: Visitor, path: str) -> Page:
 
 def type_draft(page: Page, text: str) -> Page:
     """Type a text, and wait until it is saved."""
-    page.locator("textarea").fill(text)
+    page.locator("textarea[name=content]").fill(text)
     page.evaluate("saveAll()")
     return page
 
 
 def expect_form(page: Page, slug: str, text: str) -> None:
     """Assert the form's text and its selected board. An empty slug means that no board is selected."""
-    expect(page.locator("textarea")).to_have_value(text)
+    expect(page.locator("textarea[name=content]")).to_have_value(text)
     expect(page.get_by_role("combobox")).to_have_value(slug)
 
 
@@ -135,11 +135,11 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
         copy.wait_for_load_state()
         copy.evaluate("state => history.replaceState(state, '')", original.evaluate("history.state"))
         copy.reload()
-        expect(copy.locator("textarea")).to_have_value("original")
+        expect(copy.locator("textarea[name=content]")).to_have_value("original")
         type_draft(copy, "copy")
         for page, text in ((original, "original"), (copy, "copy")):
             page.reload()
-            expect(page.locator("textarea")).to_have_value(text)
+            expect(page.locator("textarea[name=content]")).to_have_value(text)
         copy.close()
     assert stored_texts(writer.page) == ["copy", "copy", "original", "original"]
 
@@ -182,7 +182,7 @@ def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor,
     # The board is now public. The comment's draft comes back with a warning, and the post's draft without a selected board.
     wait_until(lambda: post_tab.reload() and post_tab.locator("#composer[data-audience=everybody]").count(), "the new audience")
     expect(post_tab.locator(".draft-notice")).to_contain_text("더 많은 사람")  # "more people"
-    expect(post_tab.locator("textarea")).to_have_value("comment")
+    expect(post_tab.locator("textarea[name=content]")).to_have_value("comment")
     form_tab.reload()
     expect_form(form_tab, "", "secret")
 

@@ -81,6 +81,8 @@ def test_draft_offer_does_not_interfere_with_typing(visitor: NewVisitor) -> None
     page.keyboard.press("Tab")
     expect(text).to_be_focused()
     page.keyboard.press("Tab")
+    expect(page.locator(".poll summary")).to_be_focused()
+    page.keyboard.press("Tab")
     expect(page.get_by_role("button", name="등록")).to_be_focused()
     # A user who overlooked the offer deletes the typed word and can still restore the draft, also later.
     title.fill("")

@@ -232,6 +232,7 @@ SEARCHES = {"web /search", "search /v1/search"}
 OWN_TEXTS = {
     *_routes("web", "/v1/accounts/me/data /settings/export/file /v1/files /v1/files/{file_id}"),
     "article /v1/writers/{writer_id}/articles",
+    "article /v1/writers/{writer_id}/votes",
     "comment /v1/writers/{writer_id}/comments",
 }
 
@@ -261,9 +262,10 @@ MAY_SHOW_TEXTS = {
         "web",
         """/a/{article_id}/edit /a/{article_id}/delete /a/{article_id}/notifications /c/{comment_id}/reply /c/{comment_id}/edit
         /c/{comment_id}/delete /report/article/{subject_id} /report/comment/{subject_id} /notifications/muted
-        /notifications/following /a/{article_id}/comments""",
+        /notifications/following /a/{article_id}/comments /a/{article_id}/votes.csv""",
     ),
     "comment /v1/comments/states",
+    "article /v1/articles/{article_id}/poll",
     *_routes("notification", "/v1/notifications /v1/notifications/all /v1/follows /v1/mutes /v1/mutes/{article_id}"),
 }
 
@@ -276,7 +278,7 @@ WITHOUT_TEXTS = {
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
         /settings/second-factor
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
-        /a/{article_id}/like /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
+        /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
         /a/{article_id}/comments/latest /c/{comment_id} /c/{comment_id}/before /c/{comment_id}/below/{parent_id}
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
@@ -289,7 +291,7 @@ WITHOUT_TEXTS = {
         /v1/articles/{article_id}/text /v1/articles/{article_id}/hidden /v1/articles/{article_id}/locked
         /v1/articles/{article_id}/pinned /v1/articles/{article_id}/board /v1/articles/{article_id}/likes
         /v1/articles/{article_id}/likes/me /v1/articles/{article_id}/likes/{user_id} /v1/writers/{writer_id}/likes /v1/reading
-        /v1/reading/articles /v1/decisions /v1/outbox""",
+        /v1/reading/articles /v1/decisions /v1/outbox /v1/articles/{article_id}/votes/me""",
     ),
     *_routes(
         "comment",

@@ -60,6 +60,8 @@ class State:
     comments: dict[str, list[Json]] = field(default_factory=dict)
     comment_versions: dict[str, int] = field(default_factory=dict)
     likes: set[tuple[str, str]] = field(default_factory=set)
+    # The chosen options by (article id, user id).
+    votes: dict[tuple[str, str], list[str]] = field(default_factory=dict)
     # What read-view has asked the article service for, before it learned of it by an event.
     asked_for: set[str] = field(default_factory=set)
 
@@ -118,6 +120,8 @@ class BoardServices:
         self.searched: list[dict[str, str]] = []
         # How many of a writer's texts one request removes.
         self.batch = 100
+        # The error code with which votes are refused.
+        self.vote_refusal = ""
         self.asked: list[tuple[str, str, str]] = []
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
         self._last_id = 1000
@@ -165,6 +169,8 @@ class BoardServices:
             "locked": False,
             "pinned": False,
             "moderation_version": 0,
+            "poll": None,
+            "has_poll": bool(given.get("poll")),
         } | given
         self.now.articles[article["id"]] = article
         return article
@@ -248,7 +254,7 @@ class BoardServices:
         return {"items": self.boards}
 
     def _of_writer(self, asked: Question) -> Json:
-        """List a writer's articles, or remove their articles, comments or likes."""
+        """List a writer's articles, or remove their articles, comments, likes or votes."""
         writer_id, what = writer_of(asked), asked.path.rpartition("/")[2]
         if asked.caller is None or not (asked.caller.is_staff or str(asked.caller.id) == writer_id):
             raise Refusal(403, "permission_denied")
@@ -256,6 +262,7 @@ class BoardServices:
             "articles": list(self.now.articles.values()),
             "comments": [comment for thread in self.now.comments.values() for comment in thread if not comment["deleted"]],
             "likes": [{"id": article_id, "writer_id": user_id} for article_id, user_id in self.now.likes],
+            "votes": [{"article_id": key[0], "writer_id": key[1], "options": texts} for key, texts in self.now.votes.items()],
         }
         found = [text for text in written[what] if text["writer_id"] == writer_id]
         if asked.method == "GET":
@@ -266,6 +273,8 @@ class BoardServices:
                 self.now.deleted.add(self.now.articles.pop(text["id"])["id"])
             elif what == "comments":
                 text |= {"deleted": True, "content": ""}
+            elif what == "votes":
+                del self.now.votes[text["article_id"], writer_id]
             else:
                 self.now.likes.remove((text["id"], writer_id))
         return {"removed": len(found[: self.batch]), "remaining": len(found[self.batch :])}
@@ -440,6 +449,8 @@ class BoardServices:
             raise Refusal(403, "permission_denied")
         if parts[1:] == ["text"]:
             return self._empty(article, str(asked.caller.id), asked.query.get("keep"))
+        if parts[1:2] in (["poll"], ["votes"]):
+            return self._poll(article, asked)
         if parts[1:]:
             return self._like(article, str(asked.caller.id), asked.method)
         if (
@@ -457,6 +468,29 @@ class BoardServices:
             self.now.deleted.add(article["id"])
             del self.now.articles[article["id"]]
         return article
+
+    def _poll(self, article: Json, asked: Question) -> Json:
+        """Store a vote if the request has one, and return the results."""
+        poll, own_key = article["poll"], (article["id"], str(asked.caller and asked.caller.id))
+        if asked.method != "GET" and self.vote_refusal:
+            raise Refusal(409, "conflict", errors=[{"field": "choices", "problem": "refused", "code": self.vote_refusal}])
+        if asked.method == "PUT":
+            assert int(asked.body["version"]) == article["version"]
+            self.now.votes[own_key] = [poll["options"][int(choice)] for choice in asked.body["choices"]]
+        elif asked.method == "DELETE":
+            self.now.votes.pop(own_key, None)
+        votes = {user_id: texts for (article_id, user_id), texts in self.now.votes.items() if article_id == article["id"]}
+        voters = {text: [user_id for user_id, texts in votes.items() if text in texts] for text in poll["options"]}
+        results = [
+            {"text": text, "count": len(ids), "voter_ids": ids if poll["names_shown"] else [], "is_chosen": own_key[1] in ids}
+            for text, ids in voters.items()
+        ]
+        return poll | {
+            "version": article["version"],
+            "is_open": not article["locked"],
+            "voter_count": len(votes),
+            "results": results,
+        }
 
     def _empty(self, article: Json, user_id: str, keep: str | None) -> None:
         if user_id != article["writer_id"]:

@@ -12,7 +12,7 @@ CONTENT = (
     *("bytes:database *", "*:uploads", "bytes:newest backup", "valkey:used", "bytes:valkey", "keys:read_view:*"),
     *("bytes:topic article-topic", "bytes:topic comment-topic", "rows:search live_*", "rows:notification text"),
     *("rows:article article", "rows:article article_like", "rows:comment comment", "rows:comment thread"),
-    *("rows:web article_views", "rows:web picture*"),
+    *("rows:article article_vote", "rows:web article_views", "rows:web picture*"),
 )
 # These are kept for a day or longer. So they follow the content in a run of hours, and are flat in one of a year.
 RETAINED = (

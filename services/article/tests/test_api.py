@@ -74,7 +74,7 @@ def test_created_article_is_returned_with_all_its_fields(client: Client) -> None
     assert set(created) == {
         *OPTIONAL_POST_TEXTS,
         *(*GIVEN, "id", "writer_id", "created_at", "modified_at", "version", "like_count", "like_version", "hidden_reason"),
-        *("locked", "pinned", "moderation_version"),
+        *("locked", "pinned", "moderation_version", "has_poll", "poll", "vote_version"),
     }
     assert {name: created[name] for name in GIVEN} == GIVEN
     assert created["writer_id"] == str(WRITER)
@@ -292,7 +292,7 @@ def test_unsupported_method_gets_a_405_with_the_allowed_ones(client: Client, met
 
 def item(article: dict[str, Any]) -> dict[str, Any]:
     """Return the list item that is expected for an article."""
-    found = {name: value for name, value in article.items() if name != "hidden_reason"}
+    found = {name: value for name, value in article.items() if name not in ("hidden_reason", "poll", "vote_version")}
     return found | {"excerpt": " ".join(found.pop("content").split())[:200].rstrip()}
 
 

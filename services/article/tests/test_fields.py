@@ -35,7 +35,9 @@ def last_event() -> dict[str, Any]:
 
 
 def test_the_model_has_every_field() -> None:
-    assert {field.attname for field in Article._meta.fields} == set(Post.__annotations__), "models.py and fields.py differ"
+    assert {field.attname for field in Article._meta.fields} | {"has_poll"} == set(Post.__annotations__), (
+        "models.py and fields.py differ"
+    )
 
 
 def test_the_migrations_have_every_text() -> None:

@@ -19,6 +19,7 @@ from openapi_suite import (
 from service_suite import client_of
 
 __all__ = ["document", "test_every_operation_has_an_error_response_and_a_unique_id", "test_openapi_document_is_served"]
+POLL = {"question": "q", "options": ["a", "b"], "names_shown": True, "closes_at": "2999-01-01T00:00:00Z"}
 
 
 @pytest.mark.full
@@ -61,6 +62,11 @@ def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
         ("/v1/writers/{writer_id}/articles", "delete"): ["200"],
         ("/v1/writers/{writer_id}/likes", "get"): ["200"],
         ("/v1/writers/{writer_id}/likes", "delete"): ["200"],
+        ("/v1/articles/{article_id}/poll", "get"): ["200"],
+        ("/v1/articles/{article_id}/votes/me", "put"): ["200"],
+        ("/v1/articles/{article_id}/votes/me", "delete"): ["200"],
+        ("/v1/writers/{writer_id}/votes", "get"): ["200"],
+        ("/v1/writers/{writer_id}/votes", "delete"): ["200"],
         ("/v1/reading", "get"): ["200"],
         ("/v1/reading", "put"): ["200"],
         ("/v1/reading/articles", "get"): ["200"],
@@ -92,6 +98,8 @@ def test_document_marks_the_operations_that_need_a_token(document: Any) -> None:
     [
         ({"title": "t"}, True),
         ({"content": ""}, True),
+        ({"poll": POLL}, True),
+        ({"poll": POLL | {"options": ["a"]}}, False),
         ({"content": "c", "version": 1}, True),
         ({"version": 1}, False),
         ({}, False),
@@ -106,7 +114,8 @@ def test_document_and_serializer_accept_the_same_edits(document: Any, change: di
     from article.api import ArticleUpdateInput
     from jsonschema import Draft202012Validator
 
-    assert Draft202012Validator(document["components"]["schemas"]["ArticleUpdateInput"]).is_valid(change) is is_right
+    schema = document["components"]["schemas"]["ArticleUpdateInput"] | {"components": document["components"]}
+    assert Draft202012Validator(schema).is_valid(change) is is_right
     assert ArticleUpdateInput(data=change).is_valid() is is_right
 
 
@@ -114,6 +123,7 @@ def test_document_and_serializer_accept_the_same_edits(document: Any, change: di
 def test_created_article_matches_the_documented_schema(document: Any) -> None:
     from jsonschema import Draft202012Validator
 
-    body = {"board_id": "1", "title": "t", "content": ""}
+    body = {"board_id": "1", "title": "t", "content": "", "poll": POLL}
     made = client_of(7).post("/v1/articles", body, content_type="application/json").json()
-    Draft202012Validator(document["components"]["schemas"]["ArticleOutput"] | {"additionalProperties": False}).validate(made)
+    schema = document["components"]["schemas"]["ArticleOutput"] | {"components": document["components"]}
+    Draft202012Validator(schema | {"additionalProperties": False}).validate(made)

@@ -60,6 +60,7 @@ def test_article_response_has_its_counts_and_source_headers(web: Client, feed, n
         "locked": False,
         "pinned": False,
         "moderation_version": 0,
+        "has_poll": False,
         "like_count": 1,
         "like_version": 1,
         "comment_count": 1,

@@ -138,7 +138,8 @@ def _compare_view(origins: SourceData, view: Json, differences: Differences) -> 
     is_right = excerpts.agrees(view["excerpt"], content)
     # Several excerpts are valid. A valid one is compared with itself, and a wrong one is reported against the text's start.
     expected["excerpt"] = view["excerpt"] if is_right else " ".join(content[:EXCERPT_MIN].split())
-    expected.pop("hidden_reason", None)  # read-view does not show hidden articles, nor the reasons for hiding them.
+    for name in ("hidden_reason", "poll", "vote_version"):  # read-view has no hidden articles, and of a poll only `has_poll`.
+        expected.pop(name, None)
     for name, value in expected.items():
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
 

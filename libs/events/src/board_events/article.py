@@ -8,6 +8,7 @@ aggregate and its version, so a consumer keeps the highest version and can ignor
   of it. A move to another board is an `article.updated` or `article.hidden` with another `board_id`.
 - `article-likes` is the number of likes: `article.liked`, `article.unliked` and `article.likes-counted`.
 - `article-moderation` is whether the article is locked and pinned: `article.moderated`.
+- `article-votes` is the number of people who have voted in its poll: `article.voted`, which names no voter and no option.
 - `article-views` is the number of views: `article.viewed`.
 
 `article.created` and `article.updated` have the field `reading` if only members or staff could read the article at that time.
@@ -22,6 +23,7 @@ CREATED, UPDATED, DELETED = "article.created", "article.updated", "article.delet
 HIDDEN = "article.hidden"
 MODERATION, MODERATED = "article-moderation", "article.moderated"
 DECISION, DECIDED = "decision", "article.decided"
+VOTES, VOTED = "article-votes", "article.voted"
 VIEWED = "article.viewed"  # Published by the web service, which counts the views.
 LIKED, UNLIKED = "article.liked", "article.unliked"
 # Only a republish (which writes the database's current state to Kafka again) sends this. It has the count, and no user.

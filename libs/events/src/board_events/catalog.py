@@ -102,7 +102,7 @@ _Strict = extend(  # type: ignore[no-untyped-call]
 CATALOG: dict[str, Kind] = {
     **_kinds(ARTICLE_TOPIC, "article", article.CREATED, article.UPDATED, article.DELETED, article.HIDDEN),
     **_kinds(ARTICLE_TOPIC, "article", article.LIKED, article.UNLIKED, article.VIEWED),
-    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED, article.LIKES_COUNTED),
+    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED, article.LIKES_COUNTED, article.VOTED),
     **_kinds(ARTICLE_TOPIC, "decision", article.DECIDED),
     **_kinds(COMMENT_TOPIC, "decision", comment.DECIDED),
     **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED),

@@ -11,6 +11,8 @@ that is not upgraded yet, lack it. A missing text means the same as an empty one
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
+Poll = dict[str, Any]  # Has `question`, `options`, `multiple`, `names_shown` and `closes_at`, and no votes.
+
 
 class PostHeadings(TypedDict):
     """The one-line texts above the content of a post. Lists have them too."""
@@ -38,12 +40,15 @@ class PostSummary(PostHeadings):
     locked: bool
     pinned: bool
     moderation_version: int
+    has_poll: bool
 
 
 class Post(PostSummary, PostTexts):
     """A whole post, as the article service returns it."""
 
     hidden_reason: str
+    poll: Poll | None
+    vote_version: int
 
 
 class CommentTexts(TypedDict):

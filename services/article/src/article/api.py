@@ -31,6 +31,9 @@ from servicekit.rest.problems import Conflict
 
 from article import selectors, services, withdrawing
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
+from article.polls_api import PollFields
+
+EDITABLE = (*POST_TEXTS, "poll")
 
 
 def reading_field(*, required: bool = True) -> serializers.ChoiceField:
@@ -77,11 +80,14 @@ class ArticleFields(serializers.Serializer[Article]):
     locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
     pinned = serializers.BooleanField()
     moderation_version = serializers.IntegerField(help_text="Counts the changes of `locked` and `pinned`.")
+    has_poll = serializers.BooleanField()
 
 
 class ArticleOutput(ArticleFields):
     content = serializers.CharField()
     hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
+    poll = PollFields(allow_null=True)
+    vote_version = serializers.IntegerField()
 
 
 class ShortItemOutput(ArticleFields):
@@ -99,29 +105,31 @@ class ArticleCreateInput(WriterInput):
     board_id = IdInputField()
     title = TextField(max_length=TITLE_MAX)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False)
+    poll = PollFields(allow_null=True, required=False)
 
 
 class ArticleUpdateInput(WriterInput):
     title = TextField(max_length=TITLE_MAX, required=False)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
+    poll = PollFields(allow_null=True, required=False, help_text="Replaces the whole poll; null removes it.")
     version = serializers.IntegerField(
         min_value=1, required=False, help_text="The expected version; the change fails if it differs."
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        if attrs.keys().isdisjoint(POST_TEXTS):
-            raise serializers.ValidationError(f"{' or '.join(POST_TEXTS)} is needed", "required")
+        if attrs.keys().isdisjoint(EDITABLE):
+            raise serializers.ValidationError(f"{' or '.join(EDITABLE)} is needed", "required")
         return attrs
 
 
 class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untyped-call]
-    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs one of POST_TEXTS (title, ...)."""
+    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs one of EDITABLE (title, ...)."""
 
     target_class = ArticleUpdateInput
 
     def map_serializer(self, auto_schema: Any, direction: str) -> dict[str, Any]:
         schema = auto_schema._map_serializer(self.target, direction, bypass_extensions=True)
-        return {**schema, "anyOf": [{"required": [name]} for name in POST_TEXTS]}
+        return {**schema, "anyOf": [{"required": [name]} for name in EDITABLE]}
 
 
 class LikesOutput(serializers.Serializer[Any]):

@@ -35,6 +35,7 @@ def _content(event_type: str, article: Article, reading: str) -> NewEvent:
         "created_at": format_time(article.created_at),
         "modified_at": format_time(article.modified_at),
         "version": article.version,
+        **({"has_poll": True} if article.has_poll else {}),
         **({"reading": reading} if reading != EVERYBODY else {}),
     }
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
@@ -71,6 +72,12 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
 def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Only a republish sends this; it names no user.
     data = {"article_id": str(article_id), "like_count": count, "like_version": version}
     return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
+
+
+def voted(article: Article) -> NewEvent:
+    version = article.vote_version
+    data = {"article_id": str(article.id), "voter_count": article.votes.count() if version else 0, "vote_version": version}
+    return NewEvent(types.VOTED, article.id, data, source=types.SOURCE, aggregate=(types.VOTES, version))
 
 
 def moderated(article: Article) -> NewEvent:

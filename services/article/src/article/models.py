@@ -1,7 +1,7 @@
 """The models of the article service.
 
-An article has three version counters, and each of its events carries one of them: `version` counts changes to the text, the board
-and the visibility, `like_version` changes to the likes, and `moderation_version` changes to `locked` and `pinned`. A consumer
+An article has four version counters, and each of its events carries one: `version` counts changes to the text, poll, board and
+visibility, `like_version` to the likes, `vote_version` to votes, and `moderation_version` to `locked` and `pinned`. A consumer
 keeps the highest version that it has seen of each, and so ignores duplicates and late events. A counter is raised only while the
 article's row is locked (`services.article_for_update`), so no two changes get the same number.
 """
@@ -67,6 +67,8 @@ class Article(models.Model):
     locked = models.BooleanField(default=False, db_default=False)
     pinned = models.BooleanField(default=False, db_default=False)
     moderation_version = models.PositiveBigIntegerField(default=0, db_default=0)
+    poll = models.JSONField(null=True)  # A `board_events.fields.Poll`.
+    vote_version = models.PositiveBigIntegerField(default=0, db_default=0)
 
     class Meta:
         db_table = "article"
@@ -77,6 +79,10 @@ class Article(models.Model):
             models.Index(fields=["-like_count", "-id"], name="article_liked"),
             models.Index(fields=["board", "-like_count", "-id"], name="article_board_liked"),
         ]
+
+    @property
+    def has_poll(self) -> bool:
+        return self.poll is not None
 
 
 class Like(models.Model):
@@ -91,6 +97,18 @@ class Like(models.Model):
         db_table = "article_like"
         constraints = [models.UniqueConstraint(fields=["article", "user_id"], name="one_like_each")]  # noqa: RUF012
         indexes = [models.Index(fields=["user_id", "-article"], name="like_user")]  # noqa: RUF012
+
+
+class Vote(models.Model):
+    """One user's vote in an article's poll."""
+
+    article = models.ForeignKey(Article, on_delete=models.CASCADE, related_name="votes", db_index=False)
+    user_id = models.BigIntegerField(db_index=True)
+    options = models.JSONField()  # The texts of the chosen options, sorted.
+
+    class Meta:
+        db_table = "article_vote"
+        constraints = [models.UniqueConstraint(fields=["article", "user_id"], name="one_vote_each")]  # noqa: RUF012
 
 
 class Tombstone(models.Model):

@@ -31,13 +31,13 @@ from article.models import Article, Like, Tombstone
 
 
 class Articles(Table):
-    """Compares articles with their events. The text, the likes and the moderation flags are compared separately."""
+    """Compares articles with their events. The text, the likes, the votes and the moderation flags are compared separately."""
 
     models = (Article, Tombstone)
     types = frozenset(  # The event types about articles. On the right, and in the methods, `types` is the imported module.
         {
             *(types.CREATED, types.UPDATED, types.HIDDEN, types.DELETED),
-            *(types.LIKED, types.UNLIKED, types.LIKES_COUNTED, types.MODERATED),
+            *(types.LIKED, types.UNLIKED, types.LIKES_COUNTED, types.MODERATED, types.VOTED),
         }
     )
 
@@ -47,10 +47,12 @@ class Articles(Table):
         # LIKED, UNLIKED and LIKES_COUNTED all carry the resulting count.
         if "like_count" in data:
             return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
+        if event_type == types.VOTED:
+            return Fact(article_id, types.VOTES, data["voter_count"])
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
-        values = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
+        values = [data.get(name) for name in ("board_id", *POST_TEXTS, "has_poll", "modified_at", "reason")]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else values, keep)
@@ -85,12 +87,15 @@ def _restate_article(article: Article, in_log: Logged, first_day_likes: Count | 
         article,
         version=in_log.version_for(events.updated(article)),
         like_version=in_log.version_for(events.likes_counted(article.id, article.like_count, article.like_version)),
+        vote_version=in_log.version_for(events.voted(article)),
         moderation_version=in_log.version_for(events.moderated(article)),
     )
     yield Restated(events.updated(article, policy.audience_of_board(article.board_id)))
-    # A version of 0 means that the article was never locked or pinned, or never liked, so there is nothing to publish.
+    # A version of 0 means that the article was never locked or pinned, voted on, or liked, so there is nothing to publish.
     if article.moderation_version:
         yield Restated(events.moderated(article))
+    if article.vote_version:
+        yield Restated(events.voted(article))
     if article.like_version:
         # The popular service ranks an article by the likes on its day of creation, going by the events' times. So for a recent
         # article, first publish its first-day count, dated back to that day. `first` picks it from the log or the database.

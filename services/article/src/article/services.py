@@ -1,4 +1,4 @@
-"""The business rules for writing articles and likes. Views call these functions; nothing here knows about requests.
+"""The business rules for writing articles, likes and votes. Views call these functions; nothing here knows about requests.
 
 Each change of an article or like is one `unit_of_work`, which is a database transaction. Inside it, `publish` saves the event as
 a row of the outbox table, so the change and its event are committed together or not at all. A relay in the worker process sends
@@ -8,7 +8,9 @@ A change to an existing article first locks its row with `article_for_update`. C
 versions, and their events are in the outbox in that order.
 """
 
-from board_events.fields import POST_TEXTS, post_texts
+from types import EllipsisType
+
+from board_events.fields import POST_TEXTS, Poll, post_texts
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
@@ -23,7 +25,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
-from article import audiences, events
+from article import audiences, events, polls
 from article.models import Article, Board, Like, Tombstone
 from article.selectors import article_find
 
@@ -64,7 +66,14 @@ def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, reading: 
 
 
 def article_create(
-    *, board_id: int, title: str, content: str, by: Caller, request_key: str | None = None, **optional_texts: str
+    *,
+    board_id: int,
+    title: str,
+    content: str,
+    by: Caller,
+    request_key: str | None = None,
+    poll: Poll | None = None,
+    **optional_texts: str,
 ) -> Article:
     """Create an article, and publish `article.created`.
 
@@ -78,7 +87,7 @@ def article_create(
     article_id = next_id()
     time = now()
     with unit_of_work():
-        request_data = (board_id, *texts.values())
+        request_data = (board_id, *texts.values(), *(poll or {}).values())
         earlier_article = claim(request_key, caller_id=by.id, new_id=article_id, given=request_data, find=article_find)
         if earlier_article is not None:  # An earlier request with this key has created the article.
             return earlier_article
@@ -88,9 +97,10 @@ def article_create(
             raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
         if board.staff_only and not by.is_staff:
             raise PermissionDenied(f"only staff may write on the board {board.slug}")
+        polls.require_allowed(None, poll)
         limits.count(by, "posts")  # The rate limit.
         article = Article.objects.create(
-            id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, **texts
+            id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, poll=poll, **texts
         )
         reading = scope.policy.audience_of_board(board_id)
         publish(events.created(article, reading), time=time)
@@ -104,9 +114,10 @@ def article_update(
     title: str | None = None,
     content: str | None = None,
     version: int | None = None,
+    poll: Poll | EllipsisType | None = ...,
     **optional_texts: str,
 ) -> Article:
-    """Replace the texts that are given, and publish the article's new state.
+    """Replace the texts and the poll if they are given, and publish the article's new state. None removes the poll.
 
     `version` is the version that the author was editing; without it the last edit wins. `optional_texts` are any further texts
     that `board_events.fields` declares.
@@ -123,6 +134,9 @@ def article_update(
             raise ArticleLocked(f"article {article_id} was locked by staff")
         if version is not None and article.version != version:
             raise VersionChanged(article)
+        if poll is not ...:
+            polls.require_allowed(article.poll, poll, has_votes=article.votes.exists())
+            article.poll = poll
         for name, text in {"title": title, "content": content, **_require_declared(optional_texts)}.items():
             if text is not None:
                 setattr(article, name, text)
@@ -157,7 +171,7 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
 
 
 def article_empty(*, article_id: int, by: Caller) -> None:
-    """Erase all texts of an article and unpin it, but keep the row, so that the comments of other people stay readable.
+    """Erase the texts and the poll of an article and unpin it, but keep the row, so that other people's comments stay readable.
 
     The author may do this even while the article is locked or hidden. A second call changes nothing. Raises NotFound if there is
     no such article, and PermissionDenied if the caller is not its author.
@@ -167,7 +181,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         if article.writer_id != by.id:
             audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author may empty an article")
-        empty_texts = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
+        empty_texts = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE, "poll": None}
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
         if all(getattr(article, name) == text for name, text in empty_texts.items()):
             return
@@ -176,6 +190,8 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         article.modified_at = now()
         article.version += 1
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
+        if article.votes.all().delete()[0]:
+            polls.votes_publish(article)
         if article.pinned:
             article.pinned = False
             article.moderation_version += 1
@@ -195,6 +211,24 @@ def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = 
         if article.hidden_reason:
             raise PermissionDenied("a hidden article cannot be liked")
         like_store(article, user_id, liked=liked)
+    return article
+
+
+def vote_set(*, article_id: int, by: Caller, choices: list[int], version: int | None = None) -> Article:
+    """Cast or change a vote, or without `choices` withdraw it. Raises NotFound, PermissionDenied or FieldConflict."""
+    with unit_of_work():
+        article = article_for_update(article_id)
+        audiences.require_readable(article, by)
+        if article.hidden_reason:
+            raise PermissionDenied("a hidden article takes no votes")
+        poll = polls.poll_of(article)
+        if article.locked or polls.is_over(poll):
+            raise FieldConflict("choices", "the poll is closed", "poll_closed")
+        if version not in (None, article.version):  # The voter may have seen other options, or hidden names.
+            raise FieldConflict("version", "the article has changed; read its poll again", "poll_changed")
+        if max(choices, default=0) >= len(poll["options"]) or (len(choices) > 1 and not poll["multiple"]):
+            raise FieldConflict("choices", f"choose {'any' if poll['multiple'] else 'one'} of 0 to {len(poll['options']) - 1}")
+        polls.vote_store(article, by.id, sorted({poll["options"][choice] for choice in choices}))
     return article
 
 

@@ -6,7 +6,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article import api, audiences_api, boards_api, cursors_api, moderation_api, slices_api, writers_api
+from article import api, audiences_api, boards_api, cursors_api, moderation_api, polls_api, slices_api, writers_api
 
 register_converter(IdConverter, "id")
 
@@ -30,8 +30,11 @@ urlpatterns = [
     path("v1/articles/<id:article_id>/likes", declare(Rule.POSTS, api.LikesView.as_view())),
     path("v1/articles/<id:article_id>/likes/me", declare(Rule.POSTS, api.MyLikeView.as_view())),
     path("v1/articles/<id:article_id>/likes/<id:user_id>", declare(Rule.POSTS, api.UserLikeView.as_view())),
+    path("v1/articles/<id:article_id>/poll", declare(Rule.POSTS, polls_api.PollView.as_view())),
+    path("v1/articles/<id:article_id>/votes/me", declare(Rule.POSTS, polls_api.MyVoteView.as_view())),
     path("v1/writers/<id:writer_id>/articles", declare(Rule.OWN, writers_api.ArticlesView.as_view())),
     path("v1/writers/<id:writer_id>/likes", declare(Rule.OWN, writers_api.LikesView.as_view())),
+    path("v1/writers/<id:writer_id>/votes", declare(Rule.OWN, writers_api.VotesView.as_view())),
     path("v1/reading", declare(Rule.OPEN, audiences_api.PolicyView.as_view())),
     path("v1/reading/articles", declare(Rule.OPEN, audiences_api.AudiencesView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),

@@ -1,4 +1,4 @@
-"""Lists and removes everything that one person wrote or liked: for the data export, account deletion and moderation.
+"""Lists and removes everything that one person wrote, liked or voted: for the data export, account deletion and moderation.
 
 Every function raises PermissionDenied unless the caller is that person or staff. Removal works in batches, and the caller repeats
 the request until nothing remains. A removal by staff is a `decision` in the moderation `log`, recorded only once
@@ -10,7 +10,8 @@ from django.core.exceptions import PermissionDenied
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.identity import Caller
 
-from article.models import Article, Like
+from article.models import Article, Like, Vote
+from article.polls import vote_store
 from article.services import decision_record, erase, like_store
 
 BATCH = 50  # How many rows one transaction removes. It is small, because other writers wait for that transaction's locks.
@@ -46,16 +47,16 @@ def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
     return len(batch), articles.count()
 
 
-def likes_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
-    """Remove a batch of likes, also those of hidden articles. Returns how many were removed, and how many remain."""
+def likes_remove(*, writer_id: int, by: Caller, reason: str, of_polls: bool = False) -> tuple[int, int]:
+    """Remove a batch of likes, or with `of_polls` of votes, on hidden articles too. Returns how many were removed and remain."""
     _require_access(writer_id, by)
-    decision = log.draft("remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
-    likes = Like.objects.filter(user_id=writer_id)
+    decision = log.draft("remove_votes" if of_polls else "remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
+    likes = (Vote if of_polls else Like).objects.filter(user_id=writer_id)
     with unit_of_work():
         article_ids = list(likes.order_by("-article_id").values_list("article_id", flat=True)[:BATCH])
         # `like_store` needs the articles locked. The order is the same as in `articles_remove`, so two removals cannot deadlock.
         batch = Article.objects.select_for_update().filter(id__in=article_ids).order_by("-id")
-        removed = sum(like_store(article, writer_id, liked=False) for article in batch)
+        removed = sum(vote_store(post, writer_id, []) if of_polls else like_store(post, writer_id, liked=False) for post in batch)
         if removed and by.id != writer_id and not log.is_repeated(decision):
             decision_record(decision)
     return removed, likes.count()

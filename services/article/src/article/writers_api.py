@@ -1,4 +1,4 @@
-"""The REST API that lists and removes the articles and likes of one person."""
+"""The REST API that lists and removes the articles, likes and votes of one person."""
 
 from typing import Any
 
@@ -9,14 +9,14 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.rest.fields import ContainingField, IdField, TimeField
-from servicekit.rest.identity import caller_of
+from servicekit.rest.fields import ID_MAX, ContainingField, IdField, TimeField
+from servicekit.rest.identity import caller_of, require_own_id
 from servicekit.rest.pagination import listed, page
 from servicekit.rest.parsing import query_of
 
 from article import writers
 from article.api import ArticlePageQuery, StateListOutput
-from article.models import Like
+from article.models import Like, Vote
 
 
 class WriterQuery(ArticlePageQuery):
@@ -31,6 +31,15 @@ class LikeItemOutput(serializers.Serializer[Like]):
 class LikeListOutput(serializers.Serializer[Any]):
     items = LikeItemOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+
+
+class VoteItemOutput(serializers.Serializer[Vote]):
+    article_id = IdField()
+    options = serializers.ListField(child=serializers.CharField())
+
+
+class VoteListOutput(LikeListOutput):
+    items = VoteItemOutput(many=True)  # type: ignore[assignment]  # replaces the inherited field
 
 
 class ArticlesView(APIView):
@@ -69,3 +78,22 @@ class LikesView(APIView):
         """Remove a batch of a person's likes. For that person and staff."""
         removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response({"removed": removed, "remaining": remaining})
+
+
+class VotesView(APIView):
+    permission_classes = (IsAuthenticated,)
+
+    @extend_schema(operation_id="writers_votes_list", parameters=[ArticlePageQuery], responses=VoteListOutput)
+    def get(self, request: Request, writer_id: int) -> Response:
+        """The votes of a person, those of the newest articles first. Not for staff, because a poll may hide its names."""
+        require_own_id(request, "writer_id", writer_id)
+        query = query_of(request, ArticlePageQuery)
+        votes = Vote.objects.filter(user_id=writer_id, article_id__lt=query["cursor"] or ID_MAX).order_by("-article_id")
+        size = query["page_size"]
+        return Response(VoteListOutput(listed(*page(list(votes[: size + 1]), size, lambda vote: str(vote.article_id)))).data)
+
+    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
+    def delete(self, request: Request, writer_id: int) -> Response:
+        """Remove a batch of a person's votes, also from closed polls. For that person and staff."""
+        counts = writers.likes_remove(writer_id=writer_id, by=caller_of(request), of_polls=True, **query_of(request, ReasonInput))
+        return Response({"removed": counts[0], "remaining": counts[1]})

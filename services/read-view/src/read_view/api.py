@@ -58,6 +58,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
     pinned = serializers.BooleanField()
     moderation_version = serializers.IntegerField(help_text="Counts the changes of `locked` and `pinned`.")
+    has_poll = serializers.BooleanField(help_text="Whether it has a poll, which the article service serves.")
     like_count = serializers.IntegerField()
     like_version = serializers.IntegerField()
     comment_count = serializers.IntegerField()

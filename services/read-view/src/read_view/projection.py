@@ -126,7 +126,8 @@ def take_content(document: Document | None, article: dict[str, Any]) -> Document
 
 def _content_fields(source: dict[str, Any]) -> dict[str, Any]:
     """Pick CONTENT_FIELDS. An optional text is empty where an event, a response or an older document does not have it."""
-    return {name: source.get(name, "") if name in OPTIONAL_POST_TEXTS else source[name] for name in CONTENT_FIELDS}
+    fields = {name: source.get(name, "") if name in OPTIONAL_POST_TEXTS else source[name] for name in CONTENT_FIELDS}
+    return fields | {"has_poll": source.get("has_poll", False)}
 
 
 def take_likes(document: Document | None, count: int, version: int) -> Document:

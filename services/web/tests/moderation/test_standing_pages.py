@@ -64,6 +64,7 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     spam = [services.article(title="Pills", writer_id=spammer.id)["id"] for _ in range(5)]
     comment = services.comment(good_post, writer_id=spammer.id)
     staff.post(f"/report/article/{spam[0]}", reason="spam")
+    services.now.votes[good_post, spammer.id] = ["yes"]
     services.batch = 2  # A service removes at most two texts for each request.
     services.hold()
     services.down.add("comment")
@@ -78,7 +79,7 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
         pass
     User.objects.filter(id=staff.id).update(is_staff=True)
     # The page warns that its counts "may be too low", because a service was down for a while.
-    assert comment["deleted"] and list(services.now.articles) == [good_post]
+    assert comment["deleted"] and list(services.now.articles) == [good_post] and not services.now.votes
     page = staff.get("/mod/u/spammer")
     assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in page.text and "may be too low" in page.text
 

@@ -42,7 +42,7 @@ def test_the_forms_have_every_text() -> None:
 
 
 def test_the_export_has_every_field_or_leaves_it_out_on_purpose() -> None:
-    left_out = {"writer_id", "version", "like_version", "locked", "pinned", "moderation_version"}
+    left_out = {"writer_id", "version", "like_version", "locked", "pinned", "moderation_version", "has_poll", "vote_version"}
     assert set(Post.__annotations__) - set(export.POST) == left_out, "POST in personal/export.py lacks a field"
     assert set(Comment.__annotations__) - set(export.COMMENT) == {"writer_id", "version", "depth", "deleted"}
 

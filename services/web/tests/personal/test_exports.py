@@ -32,7 +32,7 @@ PAGE, FILE = "/settings/export", "/settings/export/file"
 def directory(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the directory of export files, and stub the members' texts as empty."""
     settings.MEDIA_ROOT = tmp_path
-    for name in ("articles", "comments", "likes"):
+    for name in ("articles", "comments", "likes", "votes"):
         monkeypatch.setattr(writings, name, lambda user: iter(()))
     monkeypatch.setattr(export, "_of_notifications", lambda user: {})
     return tmp_path / export_files.DIRECTORY

@@ -81,8 +81,8 @@ class Story:
         ask("PUT", f"{self.articles}/{self.ids[title]}/{action}", user=user, body={"reason": "광고"})
 
     def left_of_minji(self) -> dict[str, list[Json]]:
-        """Return the posts, comments and likes of minji that the services still have."""
-        lists = {"posts": writings.articles, "comments": writings.comments, "likes": writings.likes}
+        """Return the posts, comments, likes and votes of minji that the services still have."""
+        lists = {"posts": writings.articles, "comments": writings.comments, "likes": writings.likes, "votes": writings.votes}
         return {name: [item for page in pages(self.ghost()) for item in page] for name, pages in lists.items()}
 
     def ghost(self) -> User:
@@ -113,6 +113,10 @@ def story(join: Callable[..., Visitor], service_urls: dict[str, str], settings: 
         data.comment(minji, title, f"댓글 {title}")
     data.comment(jun, "of jun", "an answer", parent="댓글 of jun")
     data.put(minji, "of jun", "likes/me")
+    poll = {"question": "갈까요?", "options": ["네", "아니요"], "names_shown": False}
+    for title, author in (("of jun", jun), ("discussed", minji)):
+        ask("PATCH", f"{data.articles}/{data.ids[title]}", user=author, body={"poll": poll})
+    ask("PUT", f"{data.articles}/{data.ids['of jun']}/votes/me", user=minji, body={"choices": [0], "version": 2})
     # Staff hide, pin and lock some of the posts, none of which may prevent the erasure.
     for title, action in (("hidden", "hidden"), ("hidden and discussed", "hidden"), ("discussed", "pinned")):
         data.put(olga, title, action)
@@ -156,6 +160,8 @@ def test_download_is_complete_or_fails_with_503(story: Story, services: BoardSer
     assert [comment["content"] for comment in export["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
     assert [saved["article_id"] for saved in export["saved"]] == ["5"]
     assert [like["article_id"] for like in export["likes"]] == [story.ids["of jun"]]
+    assert export["votes"] == [{"article_id": story.ids["of jun"], "options": ["네"]}]
+    assert export["posts"][2]["poll"]["question"] == "갈까요?"
     assert ([block["name"] for block in export["blocks"]], [report["note"] for report in export["reports"]]) == (
         ["jun"],
         ["광고"],
@@ -225,7 +231,9 @@ def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
         (story.ids["hidden and discussed"], "[deleted]", "", False, "광고"),
         (story.ids["discussed"], "[deleted]", "", False, ""),
     ]
-    assert remains["comments"] == remains["likes"] == []
+    assert remains["comments"] == remains["likes"] == remains["votes"] == [] and not any(
+        post["poll"] for post in remains["posts"]
+    )
     assert ask("GET", f"{story.articles}/{story.ids['of jun']}").body["like_count"] == 0
     for title, texts in (("of jun", ["", "an answer"]), ("discussed", ["about discussed"])):
         thread = ask("GET", story.comments, query={"article_id": story.ids[title]}).body["items"]

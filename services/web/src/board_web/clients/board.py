@@ -191,8 +191,8 @@ def article_source(article_id: int, user: User | None) -> Article:
     return post
 
 
-def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: str) -> Article:
-    """Create a post. `key` is the form's idempotency key, and `optional_texts` are a post's further text fields."""
+def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: Any) -> Article:
+    """Create a post. `key` is the form's idempotency key, and `optional_texts` are a post's further fields, such as `poll`."""
     body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
     post: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
     return post
@@ -204,7 +204,7 @@ def _write_once(url: str, user: User, body: Json, key: str) -> Any:
     return ask("POST", url, user=user, body=body, headers={IDEMPOTENCY_HEADER: str(text_key)}).body
 
 
-def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None, **optional_texts: str) -> Article:
+def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None, **optional_texts: Any) -> Article:
     """Edit a post. Raises Refused with 409 if `version` is no longer current."""
     body = {"title": title, "content": content, **optional_texts} | ({} if version is None else {"version": version})
     post: Article = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body

@@ -45,6 +45,7 @@ class Article(fields.PostSummary, AddedByPages, total=False):
     content: str
     excerpt: str
     hidden_reason: str  # Only the article service has this.
+    poll: fields.Poll | None  # Likewise.
     # Only read-view has these.
     comment_count: int
     last_comment_at: str | None

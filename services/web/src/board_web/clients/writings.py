@@ -32,6 +32,10 @@ def likes(user: User) -> Iterator[list[Json]]:
     return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/likes", {"page_size": PAGE})
 
 
+def votes(user: User) -> Iterator[list[Json]]:
+    return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/votes", {"page_size": PAGE})
+
+
 class Step(NamedTuple):
     """How many items of each kind one step of `remove_in_batches` removed, and which kinds failed."""
 
@@ -41,7 +45,7 @@ class Step(NamedTuple):
 
 
 def remove_in_batches(kinds: tuple[str, ...], writer_id: int, *, by: User, reason: str | None = None) -> Iterator[Step]:
-    """Remove all of a user's "articles", "comments" or "likes". Each step removes one batch of each kind.
+    """Remove all of a user's "articles", "comments", "likes" or "votes". Each step removes one batch of each kind.
 
     The caller may stop after any step. A service that fails is reported in `errors` and skipped from then on.
     """

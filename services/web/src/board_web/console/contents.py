@@ -30,7 +30,7 @@ SHOWN_MAX = 2000  # Longer keys and values are truncated to this many characters
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
 
-_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version", "reading")
+_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version", "reading", "has_poll")
 _LIKES = ("article_id", "like_count", "like_version")
 _COUNTS = ("comment_count", "comment_version")
 # Type -> the fields of its data that everybody may read.

@@ -43,7 +43,7 @@ class SuspendForm(ReasonForm):
         error_messages={"invalid_choice": CHOOSE, "required": CHOOSE},
     )
     remove = forms.BooleanField(
-        label=_("Also remove all of its posts, comments and likes. This cannot be undone."), required=False
+        label=_("Also remove all of its posts, comments, likes and votes. This cannot be undone."), required=False
     )
 
     def __init__(self, data: QueryDict | None) -> None:

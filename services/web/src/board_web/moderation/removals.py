@@ -1,4 +1,4 @@
-"""Removes all posts, comments and likes of a suspended user, in batches.
+"""Removes all posts, comments, likes and votes of a suspended user, in batches.
 
 The staff's request removes the first batches. A background worker component removes the rest, retries while a service is down,
 and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job. It runs in rounds of
@@ -30,6 +30,7 @@ ROUND_SECONDS = 1.0
 # The worker ignores a job for this long, because the staff's request runs the first round.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
+COUNTED = ("articles", "comments", "likes")  # The fields of `Removal` that count what it has removed.
 _ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"  # noqa: S608 - a model's table
 
 
@@ -51,11 +52,11 @@ def run_round(removal: Removal) -> bool:
     # If the deciding user is no longer staff, act as the suspended user, who may always remove their own texts.
     actor = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
     row = Removal.objects.filter(user_id=removal.user_id)
-    batches = writings.remove_in_batches(("articles", "comments", "likes"), removal.user_id, by=actor, reason=removal.reason)
+    batches = writings.remove_in_batches((*COUNTED, "votes"), removal.user_id, by=actor, reason=removal.reason)
     while has_more and time.monotonic() < deadline:
         removed_counts, errors, has_more = next(batches)
         if any(removed_counts.values()):
-            row.update(**{kind: F(kind) + count for kind, count in removed_counts.items()})
+            row.update(**{kind: F(kind) + count for kind, count in removed_counts.items() if kind in COUNTED})
         has_failed |= bool(errors)
         if not removal.is_delayed:  # If the previous round failed too, the outage is already in the log.
             for kind, error in errors.items():

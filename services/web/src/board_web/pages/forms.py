@@ -16,6 +16,7 @@ from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
 from board_web.mail import smtp
 from board_web.mail.forms import offer
+from board_web.pages.poll_form import PollForm
 from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 
@@ -99,8 +100,8 @@ class KeyField(forms.UUIDField):
             return str(uuid.uuid4())
 
 
-class PostForm(Form):
-    """The texts of a post, which the forms for writing and for editing share."""
+class PostForm(PollForm):
+    """The texts and the poll of a post, which the forms for writing and for editing share."""
 
     title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
     content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)

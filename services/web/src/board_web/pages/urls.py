@@ -3,7 +3,7 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.pages.views import accounts, admission, articles, comments, lists, preferences, search, set_up
+from board_web.pages.views import accounts, admission, articles, comments, lists, polls, preferences, search, set_up
 
 app_name = "pages"
 urlpatterns = [
@@ -19,6 +19,8 @@ urlpatterns = [
     path("a/<id:article_id>/edit", declare(Rule.OWN, articles.edit), name="edit-article"),
     path("a/<id:article_id>/delete", declare(Rule.OWN, articles.delete), name="delete-article"),
     path("a/<id:article_id>/like", declare(Rule.OWN, articles.like), name="like"),
+    path("a/<id:article_id>/vote", declare(Rule.OWN, polls.vote), name="vote"),
+    path("a/<id:article_id>/votes.csv", declare(Rule.OWN, polls.attendance), name="attendance"),
     path("a/<id:article_id>/comments", declare(Rule.OWN, comments.write), name="write-comment"),
     path("a/<id:article_id>/comments/new", declare(Rule.POSTS, comments.show_new), name="new-comments"),
     path("a/<id:article_id>/comments/latest", declare(Rule.POSTS, comments.show_latest), name="latest-comment"),

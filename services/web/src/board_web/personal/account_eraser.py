@@ -1,4 +1,4 @@
-"""A background worker component that removes the pictures, comments, likes and posts of deleted accounts.
+"""A background worker component that removes the pictures, comments, likes, votes and posts of deleted accounts.
 
 A round (one pass over a user's data) removes whatever the services still have, so it can be interrupted and repeated. Rounds
 repeat at doubling intervals until the user's last token has expired. That catches writes that were in flight when the account was
@@ -92,7 +92,7 @@ def _round(departure: Departure) -> Iterator[None]:
     # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
     # Comments go first, so any left are other members'. A post with such comments stays, and loses only its title and text.
-    for step in writings.remove_in_batches(("comments", "likes"), user.id, by=user):
+    for step in writings.remove_in_batches(("comments", "likes", "votes"), user.id, by=user):
         for error in step.errors.values():
             raise error
         if step.has_more:

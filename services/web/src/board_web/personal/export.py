@@ -35,7 +35,7 @@ from board_web.visits.models import Visit
 from board_web.visits.recording import visits
 
 # The exported fields of each kind of item.
-POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count", "hidden_reason")
+POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count", "hidden_reason", "poll")
 COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "hidden_reason")
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
@@ -86,6 +86,7 @@ def _pieces(user: User) -> Iterator[bytes]:
         "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
         "comments": _fields(writings.comments(user), COMMENT),
         "likes": _fields(writings.likes(user), LIKE),
+        "votes": chain.from_iterable(writings.votes(user)),
         "saved": _saved(user),
         "blocks": _blocks(user),
         "reports": _reports(user),

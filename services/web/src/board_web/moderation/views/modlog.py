@@ -45,6 +45,7 @@ ACTIONS = {
     (log.USER, "remove_articles"): _("All posts removed"),
     (log.USER, "remove_comments"): _("All comments removed"),
     (log.USER, "remove_likes"): _("All likes removed"),
+    (log.USER, "remove_votes"): _("All votes removed"),
     (log.USER, "approve"): _("Account approved"),
     (log.USER, "clear_profile"): _("Profile cleared"),
     (log.USER, "reset_link"): _("Link for a new password made"),

@@ -31,8 +31,10 @@ from board_web.notifications.clearing import clear_thread
 from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm
+from board_web.pages.poll_form import initial_of
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import option_label
+from board_web.pages.views import polls
 from board_web.pictures.attaching import attach, note_posted
 from board_web.saved.posts import saved_and_blocked
 from board_web.ui import people
@@ -86,6 +88,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "is_late": article.get("event") is None and own_writes.is_late(article_id),
         # These are lazy: the template calls them only if it needs them.
         "form": CommentForm,
+        "poll": lambda: polls.for_page(request, article_id),
         "key": uuid.uuid4,
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
@@ -162,7 +165,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         article = board.article_source(article_id, user)  # From the article service, which never lags.
         if article["writer_id"] != str(user.id):
             raise PermissionDenied
-        form = EditForm(initial=dict(article))
+        form = EditForm(initial=dict(article) | initial_of(article.get("poll")))
     else:
         form = EditForm(request.POST)
         attach(request, user, form)
@@ -176,10 +179,11 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             form.add_refusal(error)
         except Refused as refusal:
             newer_version = refusal.problem.get("current")  # A version conflict's response includes the stored post.
-            if newer_version is not None and post_texts(newer_version) == post_texts(form.cleaned_data):
+            is_same_poll = initial_of((newer_version or {}).get("poll")) == initial_of(form.cleaned_data.get("poll"))
+            if newer_version is not None and is_same_poll and post_texts(newer_version) == post_texts(form.cleaned_data):
                 return see_other(reverse("pages:article", args=[article_id]))  # The same form was sent twice.
             if newer_version is not None:
-                form = EditForm(form.cleaned_data | {"version": newer_version["version"]})
+                form = EditForm(request.POST.dict() | {"version": newer_version["version"]})
             form.add_refusal(refusal)
     return composer.page("pages/edit.html", form, article_id=article_id, newer=newer_version)
 

@@ -56,7 +56,8 @@ function keepDraft(offer) {
   const newKey = () => `${prefix} ${crypto.getRandomValues(new Uint32Array(2)).join("-")}`;
   const texts = () => Object.fromEntries(fields.map((field) => [field.name, field.draftValue?.() ?? field.value]));
   const isSame = (draft, other) => JSON.stringify(draft?.texts) === JSON.stringify(other?.texts);
-  const isTyped = (field) => field !== board && field.value !== (form === unsent ? "" : field.defaultValue);
+  const initial = (field) => field.defaultValue ?? field.querySelector("[selected]")?.value ?? "";
+  const isTyped = (field) => field !== board && field.value !== (form === unsent ? "" : initial(field));
   const audience = () => (board ? audiences.get(board.value) : form.dataset.audience);
   let key = newKey();
   let offered, restoredAudience, isTouched, isBoardChosen;
@@ -107,6 +108,7 @@ function keepDraft(offer) {
     const before = board?.value;
     const written = draft.audience ?? (board ? (audiences.get(draft.texts.board) ?? AUDIENCES.at(-1)) : audience());
     for (const field of fields) if (field !== board) field.value = draft.texts[field.name] ?? field.value;
+    if (draft.texts.options) form.querySelector("details.poll").open = true;
     if (board) chooseBoard(draft, written, isOwn);
     // The draft keeps its audience until the writer chooses a board, so that the notice comes again after a reload.
     restoredAudience = isWider(audience(), written) ? written : undefined;
@@ -136,7 +138,7 @@ function keepDraft(offer) {
     if (own) key = ownKey;
     const isReturn = event.persisted || (["reload", "back_forward"].includes(arrival.type) && !isTouched);
     if (isReturn && own) restore(own, true);
-    else if (isReturn) fields.filter((field) => field !== board).forEach((field) => (field.value = field.defaultValue));
+    else if (isReturn) fields.filter((field) => field !== board).forEach((field) => (field.value = initial(field)));
     if (own && (!isReturn || isTakenOver())) save();
     offerAfter();
     offer.hidden = !offered || form === unsent;

@@ -24,9 +24,9 @@ addEventListener("keydown", (event) => {
 });
 
 // What was just done is said once, and not to who opens the address later.
-if (/[?&](deleted|password)=/.test(location.search)) {
+if (/[?&](deleted|password|vote)=/.test(location.search)) {
   const address = new URL(location);
-  ["deleted", "password"].forEach((name) => address.searchParams.delete(name));
+  ["deleted", "password", "vote"].forEach((name) => address.searchParams.delete(name));
   history.replaceState(history.state, "", address);
 }
 
