@@ -68,7 +68,9 @@ def sign_up(link: str, name: str, email: str) -> bool:
     fields = {"invitation": link, "name": name, "email": email, "password": PASSWORD, "frequency": "at_once"}
     assert Visitor().post("/signup", link, **fields).status == 303
     subscription = subscriptions.subscription_of(User.objects.get(name=name))
-    return subscription is not None and subscription.is_confirmed
+    is_confirmed = subscription is not None and subscription.is_confirmed
+    assert not (is_confirmed and ConfirmationMail.objects.filter(subscription=subscription).exists())
+    return is_confirmed
 
 
 def test_each_person_is_invited_once(staff: Visitor, running: MailServer, caplog: pytest.LogCaptureFixture) -> None:

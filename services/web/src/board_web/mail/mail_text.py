@@ -167,7 +167,7 @@ def _section(items: list[Notification], names: dict[int, str]) -> Section:
         path = address_of(item, item["first_comment_id"])
         text = markdown.as_text(item["excerpt"], TEXT_MAX) if item["excerpt"] else ""
         url = deployment.absolute(None, path) if path else ""
-        html = formatted(item["excerpt"], url, TEXT_MAX) if text else ""
+        html = formatted(item["excerpt"], url, TEXT_MAX) if item["excerpt"] else ""
         entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url, html))
     section_headline = headline(items[0] | {"count": sum(item["count"] for item in items)})
     return Section(section_headline, direction.one_line(items[0]["title"] or ""), entries)
