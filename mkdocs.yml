@@ -57,6 +57,7 @@ nav:
       - 한국어: README.ko.md
   - Club:
       - The club guide: docs/club.md
+      - Import an archive: docs/import.md
       - Members: docs/members.md
       - Notifications and mail: docs/notifications.md
       - Pictures and attachments: docs/pictures.md

@@ -43,7 +43,7 @@ WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checko
 COMMAND_GROUPS = {
     "run": ("up", "down", "status", "seed"),
     "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
-    "data": ("backup", "restore", "purge", "move-uploads", "verify", "republish", "jobs"),
+    "data": ("backup", "restore", "import", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
     "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", *EDITING_COMMANDS),
@@ -250,6 +250,9 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
     restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
+    archive = add("import", "Add a mailing list's archive, or JSON Lines, to a board. After an interruption, run it again.")
+    archive.add_argument("files", type=file_or_stream, nargs="+", metavar="FILE", help="also gzipped, or - for standard input")
+    archive.add_argument("--board", required=True, metavar="NAME", help="the board as in its address, such as free for /b/free")
     move = add("move-uploads", "Move the pictures and exports to an S3 bucket, or back. After an interruption, run it again.")
     move.add_argument("to", metavar="TO", help="s3://bucket/prefix, or the word directory")
     move.add_argument("--from", dest="source", metavar="FROM", help="in containers: the place that the board used before")

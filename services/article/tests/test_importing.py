@@ -6,13 +6,17 @@ be sent to Kafka.
 
 import io
 import json
+from pathlib import Path
 from typing import Any
 
 import pytest
 from article.models import Article, Like
+from article.services import article_delete
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.identity import Caller
 
 ARTICLE = {
     "id": "5000",
@@ -54,3 +58,15 @@ def test_one_invalid_record_aborts_the_whole_import(monkeypatch: pytest.MonkeyPa
         run(monkeypatch, ARTICLE, {**ARTICLE, "likes": [], **wrong})
     assert not Article.objects.exists()
     assert not OutboxEvent.objects.exists()
+
+
+@pytest.mark.usefixtures("database")
+def test_repeated_archive_adds_neither_a_present_nor_a_deleted_article(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr("servicekit.upkeep.importing.BATCH", 2)
+    ids, output = [IMPORT_MARK + number * IMPORT_STEP for number in range(3)], io.StringIO()
+    run(monkeypatch, *({**ARTICLE, "id": key} for key in ids[:2]))
+    article_delete(article_id=ids[0], by=Caller(7, "kim"))
+    (tmp_path / "records").write_text("\n".join(json.dumps({**ARTICLE, "id": key}) for key in ids))
+    call_command("import_articles", file=tmp_path / "records", stdout=output)
+    assert [json.loads(line)["count"] for line in output.getvalue().splitlines()] == [0, 1]
+    assert sorted(Article.objects.values_list("id", flat=True)) == ids[1:]

@@ -7,13 +7,17 @@ rises with each change of its comments.
 import io
 import json
 from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Any
 
 import pytest
 from comment.models import Comment, Thread
+from comment.services import comment_delete
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.identity import Caller
 
 FIRST = {"id": "600", "article_id": "5", "content": "첫째", "writer_id": "7", "created_at": "2026-01-02T03:04:05Z"}
 REPLY = {**FIRST, "id": "601", "parent_id": "600", "content": "둘째"}
@@ -44,3 +48,17 @@ def test_reply_before_its_parent_aborts_the_whole_import(monkeypatch: pytest.Mon
         run(monkeypatch, REPLY, FIRST)
     assert not Comment.objects.exists()
     assert not OutboxEvent.objects.exists()
+
+
+@pytest.mark.usefixtures("database")
+def test_repeated_archive_continues_a_thread_without_its_deleted_comments(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids = [IMPORT_MARK + number * IMPORT_STEP for number in range(14)]
+    chain = [{**FIRST, "id": key, "parent_id": parent_id} for parent_id, key in pairwise([None, *ids])]
+    run(monkeypatch, *chain[:2])
+    comment_delete(comment_id=ids[1], by=Caller(7, "kim"))
+    run(monkeypatch, *chain)
+    comments = list(Comment.objects.order_by("path"))
+    assert [comment.id for comment in comments] == [ids[0], *ids[2:]]
+    assert [comment.depth for comment in comments] == [1, *range(1, 11), 10, 10]
+    assert comments[-1].parent == comments[-4]
+    assert Thread.objects.values_list("comment_count", "comment_version").get() == (13, 15)

@@ -19,9 +19,10 @@ from django.apps import apps
 from django.db import transaction
 from django.utils import timezone
 from notification import rebuilding
-from notification.models import RETENTION, Block, Decision, Member, Mention, Mute, Notification, Text
+from notification.models import RETENTION, Block, Broadcast, Decision, Member, Mention, Mute, Notification, Text
 from notification.notifying import MENTIONS_MAX, RECIPIENTS_MAX
 from repeats import soak_after
+from servicekit.ids import first_imported_id
 
 MINJI, JUN, CHULSU = 1, 2, 3
 
@@ -214,3 +215,11 @@ def test_rebuild_rewinds_rows_that_are_ahead_of_the_log_and_creates_missing_ones
     rebuilding.apply(log)
     assert (board.summary(MINJI), board.summary(CHULSU)) == ([("comment", 1, True)], [("mention", 1, False)])
     assert "lost" not in all_rows_as_text()
+
+
+def test_text_of_an_archive_notifies_nobody_even_if_it_is_recent(board: Any) -> None:
+    post = board.post(MINJI)
+    board.call_api(CHULSU, "put", f"follows/articles/{post}")
+    board.comment(JUN, post, "@철수", at=timezone.now(), id=str(first_imported_id(timezone.now())))
+    board.deliver(board.republished(board.log))
+    assert not Notification.objects.exists() and not Broadcast.objects.filter(cause__startswith="comment").exists()

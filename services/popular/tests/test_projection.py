@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from popular import projection
 from servicekit.consuming.store import Document
 from servicekit.envelope import Envelope
+from servicekit.ids import IMPORT_MARK
 
 SEOUL = ZoneInfo("Asia/Seoul")
 
@@ -187,3 +188,10 @@ def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
         "comment.deleted",
         "comment.updated",
     ]
+
+
+@pytest.mark.parametrize(("article_id", "score"), [(str(IMPORT_MARK), None), ("100", 6)])
+def test_imported_article_is_in_no_ranking(article_id: str, score: int | None) -> None:
+    data = {"id": article_id, "board_id": "1", "title": "t", "writer_id": "5", "version": 1, "created_at": "2026-03-02T00:00:00Z"}
+    found = projection.take_content({"likes": {"2026-03-02": [2, 2]}}, data, SEOUL, deleted=False)
+    assert projection.change(found).places == {"day:2026-03-02": score}

@@ -58,7 +58,7 @@ def run(arguments: argparse.Namespace) -> int:
         import_records(layout, {"articles": history.articles, "comments": history.comments, "views": history.views})
         count = f"{len(people)} people, {len(history.articles)} posts, {len(history.comments)} comments, {history.likes} likes"
         try:
-            _wait_shown(layout, board, history, lambda text: progress.update(task, description=text))
+            wait_shown(layout, board, history, lambda text: progress.update(task, description=text))
         except (CliError, Refused, NoResponse) as error:
             raise CliError(
                 f"{count} are written, but not all are shown yet: {error}. "
@@ -105,7 +105,7 @@ def _import_together(layout: Layout, records: dict[str, list[dict[str, Any]]]) -
                 raise CliError(f"{noun}: {(last_lines or ['it ended without output'])[-1]}")
 
 
-def _wait_shown(layout: Layout, board: Board, history: History, show: Callable[[str], object]) -> None:
+def wait_shown(layout: Layout, board: Board, history: History | None, show: Callable[[str], object]) -> None:
     """Follow the events from the outboxes through the groups to read-view. Raises CliError that names where they are stuck."""
     stalled = f"for {SHOWN_TIMEOUT_SECONDS:.0f} s"
     timeout = StallTimeout(SHOWN_TIMEOUT_SECONDS)
@@ -119,7 +119,7 @@ def _wait_shown(layout: Layout, board: Board, history: History, show: Callable[[
     if behind := wait_for_groups(layout.bootstrap_servers, BUILT_IN_GROUPS, SHOWN_TIMEOUT_SECONDS, show):
         raise CliError(f"the lag has not fallen {stalled}: {'; '.join(behind)}")
     show("waiting until read-view shows the posts")
-    if not wait_until(lambda: _is_projected(board, history), SHOWN_TIMEOUT_SECONDS, POLL_SECONDS):
+    if history and not wait_until(lambda: _is_projected(board, history), SHOWN_TIMEOUT_SECONDS, POLL_SECONDS):
         raise CliError(f"read-view has had no lag {stalled}, but does not show the last post")
 
 

@@ -20,7 +20,7 @@ SECRETS = "/secrets"
 BROKERS_DIRECTORY = "/brokers"  # The brokers' data directories are mounted here, read-only.
 # The commands that work in a container. The others need the supervisor or a checkout.
 COMMANDS = (
-    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
+    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads", "import"),
     *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account"),
 )
 COMPOSE_COMMANDS = (*COMMANDS, "drill")

@@ -11,6 +11,7 @@ TEXT_TYPES = (
     *("comment.created", "comment.updated", "comment.deleted"),
 )
 BEGINNING = 100  # How many characters of a comment are kept.
+IMPORT_MARK = 0xFFFE  # The last 16 bits of the ids of `./board import`, as in `servicekit.ids`.
 Key = tuple[str, str]  # "article" or "comment", and an id.
 
 

@@ -9,11 +9,12 @@ from typing import Any
 
 from board_events.fields import OPTIONAL_POST_TEXTS
 from rest_framework import serializers
+from servicekit.ids import is_imported
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
 
 from article import audiences, events
-from article.models import CONTENT_MAX, TITLE_MAX, Article, Like
+from article.models import CONTENT_MAX, TITLE_MAX, Article, Like, Tombstone
 
 
 class LikeInput(serializers.Serializer[Any]):
@@ -43,7 +44,7 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
     """Import all records in one transaction, and return their number.
 
     Raises ValidationError for an invalid record, and IntegrityError if an id is taken or a board does not exist. Nothing is
-    imported then.
+    imported then. An id of `./board import` is skipped if its article exists or was deleted.
     """
     articles, likes = [], []
     with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
@@ -52,6 +53,8 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
             serializer = ArticleInput(data=record)
             serializer.is_valid(raise_exception=True)
             fields = dict(serializer.validated_data)
+            if is_imported(fields["id"]) and any(kept.objects.filter(id=fields["id"]).exists() for kept in (Article, Tombstone)):
+                continue
             article_likes = sorted(fields.pop("likes", []), key=lambda like: like["created_at"])
             article = Article(**fields, modified_at=fields["created_at"])
             publish(events.created(article, policy.audience_of_board(article.board_id)), time=article.created_at)

@@ -7,11 +7,13 @@ from collections.abc import Iterable
 from typing import Any
 
 from rest_framework import serializers
+from servicekit.ids import is_imported
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
 
 from comment import events
-from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
+from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread, Tombstone
+from comment.republishing import lock_threads
 
 
 class CommentInput(serializers.Serializer[Any]):
@@ -28,23 +30,27 @@ class CommentInput(serializers.Serializer[Any]):
 def comments_import(records: Iterable[dict[str, Any]]) -> int:
     """Import all records in one transaction, and return their number. A parent must come before its replies.
 
-    Raises ValidationError for an invalid record, and IntegrityError if an article already has a thread.
+    Raises ValidationError for an invalid record, and IntegrityError if an id is taken. An id of `./board import` is skipped if
+    its comment exists or was deleted, and its reply moves up if the parent was deleted or is too deep.
     """
-    comments: dict[int, Comment] = {}
-    threads: dict[int, Thread] = {}
+    serializer = CommentInput(data=list(records), many=True)
+    serializer.is_valid(raise_exception=True)
+    comments = [Comment(**fields) for fields in serializer.validated_data]
     with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
-        for record in records:
-            serializer = CommentInput(data=record)
-            serializer.is_valid(raise_exception=True)
-            comment = Comment(**serializer.validated_data)
-            parent = comments.get(comment.parent_id) if comment.parent_id is not None else None
-            if comment.parent_id is not None and (parent is None or parent.depth >= DEPTH_MAX):
+        threads = lock_threads({comment.article_id for comment in comments})
+        ids = {key for comment in comments for key in (comment.id, comment.parent_id) if key and is_imported(key)}
+        paths = dict(Comment.objects.filter(id__in=ids).values_list("id", "path"))
+        paths |= dict.fromkeys(Tombstone.objects.in_bulk(ids), "")
+        comments = [comment for comment in comments if comment.id not in paths]
+        for comment in comments:
+            above = paths.get(comment.parent_id or 0, "")[: PATH_PART * (DEPTH_MAX - 1)]
+            parent_id = int(above[-PATH_PART:], 16) if above else None
+            if parent_id != comment.parent_id and not is_imported(comment.id):
                 raise serializers.ValidationError(f"comment {comment.id}: parent {comment.parent_id} is not there, or too deep")
-            comment.path = f"{parent.path if parent is not None else ''}{comment.id:0{PATH_PART}x}"  # Sorts it below its parent.
-            thread = threads.setdefault(comment.article_id, Thread(article_id=comment.article_id))
-            thread.grow(comment.created_at)  # Count the comment, and raise the thread's version.
-            publish(events.created(comment, thread), time=comment.created_at)
-            comments[comment.id] = comment
-        Thread.objects.bulk_create(threads.values())
-        Comment.objects.bulk_create(comments.values())
+            comment.parent_id = parent_id
+            comment.path = paths[comment.id] = f"{above}{comment.id:0{PATH_PART}x}"  # Sorts it below its parent.
+            threads[comment.article_id].grow(comment.created_at)  # Count the comment, and raise the thread's version.
+            publish(events.created(comment, threads[comment.article_id]), time=comment.created_at)
+        Thread.objects.bulk_update(threads.values(), ["comment_count", "comment_version", "last_comment_at"])
+        Comment.objects.bulk_create(comments)
     return len(comments)

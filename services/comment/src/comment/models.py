@@ -69,3 +69,9 @@ class Comment(models.Model):
     def depth(self) -> int:
         """The nesting level, which is 1 for a comment on the article itself."""
         return len(self.path) // PATH_PART
+
+
+class Tombstone(models.Model):
+    """The id of a deleted comment of `./board import`, so that repeating the import does not bring it back."""
+
+    id = models.BigIntegerField(primary_key=True)

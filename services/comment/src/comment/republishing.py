@@ -28,7 +28,7 @@ class Threads(Table):
         return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"], is_count=True)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        threads = _lock_threads(logged)
+        threads = lock_threads(logged)
         active_ids = [key for key, thread in threads.items() if thread.last_comment_at and is_recent(thread.last_comment_at)]
         visible_comments = Comment.objects.filter(article_id__in=active_ids, deleted=False, hidden_reason="")
         first_day_counts = first_counts(visible_comments, "article_id")
@@ -58,7 +58,7 @@ class Comments(Table):
         # Map each comment to its article. For a comment that only the log has, `fact` has saved the article's id in `keep`.
         articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
-        threads = _lock_threads(set(articles.values()))
+        threads = lock_threads(set(articles.values()))
         # Read the comments again under the locks of their threads, so that the texts match the threads' versions.
         visible = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
         for comment_id, article_id in sorted(articles.items()):
@@ -71,7 +71,7 @@ class Comments(Table):
                 yield Restated(make_event(comment, thread))
 
 
-def _lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:
+def lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:
     """Lock and return the threads. One that only the log has is created, because its version must continue above the log's."""
     missing = set(article_ids) - set(Thread.objects.filter(pk__in=article_ids).values_list("pk", flat=True))
     Thread.objects.bulk_create([Thread(article_id=article_id) for article_id in sorted(missing)], ignore_conflicts=True)

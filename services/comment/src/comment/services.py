@@ -5,6 +5,7 @@ from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
 from django.core.exceptions import PermissionDenied
+from servicekit.ids import is_imported
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
@@ -12,7 +13,7 @@ from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
 from comment import events
-from comment.models import DEPTH_MAX, PATH_PART, Comment, Thread
+from comment.models import DEPTH_MAX, PATH_PART, Comment, Thread, Tombstone
 from comment.selectors import comment_get
 
 
@@ -159,5 +160,7 @@ def _remove_placeholders(comment: Comment) -> None:
     current: Comment | None = comment
     while current is not None and current.deleted and not current.children.exists():
         parent = current.parent
+        if is_imported(current.id):
+            Tombstone(current.id).save()
         current.delete()
         current = parent

@@ -11,7 +11,7 @@ from board_rules.mentions import MENTIONS_MAX
 from django.db import connection
 from django.utils import timezone
 from servicekit.db.plain_sql import rows
-from servicekit.ids import made_at
+from servicekit.ids import is_imported, made_at
 
 from notification import badges, fan_out
 from notification.models import (
@@ -71,7 +71,7 @@ class Notifier:
 
     def sync_notifications(self, text: Text, *, is_new: bool = False) -> None:
         """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
-        if text.writer_id is None or self.has_left(text.writer_id):
+        if text.writer_id is None or is_imported(text.subject_id) or self.has_left(text.writer_id):
             return
         recipients = self._recipients(text)
         # Followers' rows are left out here, because `fan_out` creates them and no edit withdraws them.
@@ -88,8 +88,8 @@ class Notifier:
                 badges.mark_changed(row.recipient_id)
         for recipient_id, (kind, at) in list(recipients.items())[: max(0, RECIPIENTS_MAX - len(stored_rows))]:
             notification = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
-            is_imported = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
-            self._create(notification, text, is_imported=is_imported)
+            is_copied = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
+            self._create(notification, text, is_copied=is_copied)
 
     def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
@@ -124,7 +124,7 @@ class Notifier:
     def notify_of_move(self, article: Text, at: datetime) -> None:
         """Notify the followers of an article's new board, and release the mails withheld from members who could not read it."""
         assert article.created_at is not None and article.writer_id is not None and article.board_id is not None
-        if at < max(self._began_at, self._now - RETENTION):
+        if at < max(self._began_at, self._now - RETENTION) or is_imported(article.article_id):
             return
         withheld_mails = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
         # The time is reset, because the web service does not mail notifications that are days old.
@@ -150,13 +150,13 @@ class Notifier:
             details = {"cause": decision.key, "at": decision.at, "action": decision.action, "reason": decision.reason}
             self._create(Notification(recipient_id=writer_id, kind=Kind.DECISION, **details), text)
 
-    def _create(self, notification: Notification, text: Text | None, *, is_imported: bool = False) -> None:
+    def _create(self, notification: Notification, text: Text | None, *, is_copied: bool = False) -> None:
         if notification.at < self._now - RETENTION or self.has_left(notification.recipient_id):
             return
         member = self.find_member(notification.recipient_id)
         # What was imported, or happened before this database or the recipient's account existed, is created as already read.
         joined_at = member.joined_at if member is not None else None
-        is_history = is_imported or notification.at < max(self._began_at, joined_at or self._began_at)
+        is_history = is_copied or notification.at < max(self._began_at, joined_at or self._began_at)
         if text is not None:
             notification.text_id, notification.article_id = text.key, key_of(ARTICLE, text.article_id)
         if text is not None and notification.kind != Kind.DECISION and not is_history:
@@ -172,5 +172,5 @@ class Notifier:
             badges.mark_changed(notification.recipient_id)
 
     def _is_imported(self, text_id: int, created_at: datetime) -> bool:
-        """Guess whether a text was imported. Its age alone cannot tell, because events also wait while this service is down."""
-        return abs(made_at(text_id) - created_at) > ID_TOLERANCE and created_at < self._now - RECENT
+        """Tell by the id if a text was imported. Its age cannot tell, because events also wait while this service is down."""
+        return is_imported(text_id) or (abs(made_at(text_id) - created_at) > ID_TOLERANCE and created_at < self._now - RECENT)

@@ -16,7 +16,7 @@ from django.conf import settings
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope
-from servicekit.ids import made_at
+from servicekit.ids import is_imported, made_at
 
 # The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
 SHAPE = 5
@@ -72,6 +72,8 @@ def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, delet
         return known
     content: dict[str, Any] = {"board_id": data["board_id"], "deleted": deleted, "version": data["version"]}
     content["day"] = _day(datetime.fromisoformat(data["created_at"]), zone).isoformat()
+    if is_imported(data.get("article_id") or data["id"]):
+        content["imported"] = True  # It is in no ranking.
     if not deleted:
         content |= {"title": data["title"], "writer_id": data["writer_id"]}
     return _without_later_days({**known, "content": content})
@@ -131,7 +133,7 @@ def change(document: Document) -> Change:
     content = document.get("content")
     if content is None:
         return Change(document)
-    points = score(document) if is_shown(document) else 0
+    points = score(document) if is_shown(document) and "imported" not in content else 0
     return Change(document, {f"day:{content['day']}": points or None})
 
 

@@ -45,6 +45,7 @@ INSTALLED_APPS = [
     "board_web.saved",
     "board_web.members",
     "board_web.pictures",
+    "board_web.importing",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",

@@ -17,6 +17,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 from private_reading import reading
+from servicekit.ids import first_imported_id
 
 __all__ = ["reading"]  # Keeps the imported fixture from being reported as unused.
 
@@ -86,3 +87,8 @@ def test_the_counts_cost_a_page_one_query_and_no_request(mina, services):
     with CaptureQueriesContext(connection) as queries:
         assert mina.get("/b/free").status == 200
     assert len(queries) <= 6 and len(services.asked) == 1
+
+
+def test_imported_post_is_not_unread(mina, services):
+    services.article(id=str(first_imported_id(timezone.now())))
+    assert (counts(mina), marked(mina)) == ({}, [])

@@ -3,11 +3,15 @@
 import json
 import sys
 from collections.abc import Callable, Iterable
+from itertools import islice
+from pathlib import Path
 from typing import Any, ClassVar
 
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import IntegrityError
 from rest_framework.exceptions import ValidationError
+
+BATCH = 100  # Other writers wait for a batch's transaction.
 
 
 class ImportCommand(BaseCommand):
@@ -17,7 +21,18 @@ class ImportCommand(BaseCommand):
     noun: ClassVar[str]
     take: ClassVar[Callable[[Iterable[dict[str, Any]]], int]]
 
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--file", type=Path, help="import this file in batches, and print the progress as JSON lines")
+
     def handle(self, *args: Any, **options: Any) -> None:
+        if path := options.get("file"):
+            count = 0
+            with path.open("rb") as file:
+                while lines := list(islice(file, BATCH)):
+                    count += type(self).take(map(json.loads, lines))
+                    self.stdout.write(json.dumps({"done": file.tell(), "total": path.stat().st_size, "count": count}))
+                    self.stdout.flush()
+            return
         try:
             count = type(self).take(json.loads(line) for line in sys.stdin if line.strip())
         except (ValueError, ValidationError, IntegrityError) as error:

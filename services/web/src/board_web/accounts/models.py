@@ -17,7 +17,10 @@ EMAIL_MAX = 254  # RFC 5321.
 
 
 class UserManager(BaseUserManager["User"]):
-    """Finds a user by name, ignoring case and character width."""
+    """Finds a user by name, ignoring case and character width. It omits the rows that stand in for imported authors."""
+
+    def get_queryset(self) -> "models.QuerySet[User]":
+        return super().get_queryset().exclude(folded_name__startswith="#")  # No valid name begins with it.
 
     def get_by_natural_key(self, username: str | None) -> "User":
         return self.get(folded_name=fold(username or ""))

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from board_rules import mentions
 from cachetools import TTLCache
 from django.db.models import Case, Q, Value, When
+from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from board_web.accounts.models import Departure, User
@@ -66,7 +67,8 @@ def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
         # Deleted accounts get constant columns (name, is_staff, picture), so that one UNION reads both tables.
         departures = Departure.objects.filter(user_id__in=new_ids).values_list("user_id", Value(LEFT), Value(False), Value(""))
         picture = Case(When(is_active(), then="profile__picture_hash"))  # NULL for an inactive account.
-        rows = User.objects.filter(id__in=new_ids).values_list("id", "name", "is_staff", picture).union(departures, all=True)
+        users = User._base_manager.filter(id__in=new_ids)  # With imported authors, whose names are in a table of their own.
+        rows = users.values_list("id", Coalesce("author__name", "name"), "is_staff", picture).union(departures, all=True)
         new_people |= {user_id: Person(name, is_staff, picture_hash or "") for user_id, name, is_staff, picture_hash in rows}
         with _lock:
             _known.update(new_people)

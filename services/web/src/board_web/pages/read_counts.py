@@ -1,6 +1,7 @@
 """Adds view counts and unread markers to posts, from this service's own database, in one query for any number of posts."""
 
 from servicekit.db.plain_sql import places, rows
+from servicekit.ids import is_imported
 
 from board_web.accounts.models import User
 from board_web.clients.schemas import Article
@@ -22,7 +23,7 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
         article["view_count"] = view_counts.get(int(article["id"]), 0)
         if (visit := last_visits.get(int(article["id"]))) is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
-        elif reader is not None:
+        elif reader is not None and not is_imported(article["id"]):
             article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
 
 

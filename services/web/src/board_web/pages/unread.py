@@ -1,7 +1,7 @@
 """Finds the posts that a member has not opened yet. Lists mark them, and the sidebar counts them for each board.
 
-A post is unread for a week, unless it is the member's own or older than their account. The counts come from a cache of the newest
-posts, which a thread of the web process refreshes, so that no page has to request them.
+A post is unread for a week, unless it is imported, the member's own or older than their account. The counts come from a cache of
+the newest posts, which a thread of the web process refreshes, so that no page has to request them.
 """
 
 import logging
@@ -15,6 +15,7 @@ from django.conf import settings
 from django.utils import timezone
 from servicekit.db.plain_sql import rows
 from servicekit.envelope import format_time
+from servicekit.ids import is_imported
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
@@ -82,7 +83,7 @@ def since(reader: User) -> str:
 def counts_by_board(reader: User) -> Counter[str]:
     """Count the unread posts by board id, in one query at most. The caller picks the boards that the reader may read."""
     after, own_id = since(reader), str(reader.id)
-    posts = [post for post in newest.posts if post.created_at > after and post.writer_id != own_id]
+    posts = [post for post in newest.posts if post.created_at > after and post.writer_id != own_id and not is_imported(post.id)]
     if not posts:
         return Counter()
     ids = {post.id for post in posts}

@@ -18,6 +18,7 @@ from django.core.files.uploadedfile import UploadedFile
 from django.db import IntegrityError, transaction
 from django.db.models import Sum
 from django.utils.crypto import salted_hmac
+from servicekit.ids import is_imported
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
@@ -72,7 +73,8 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
 def _within_limits(owner: User) -> Iterator[None]:
     """Check the rate limit and the quota before the block, and turn a failure of the storage into NotTaken."""
     try:
-        limits.count_picture(owner)
+        if not is_imported(owner.id):
+            limits.count_picture(owner)
         _make_room(owner, COUNTED_BYTES_MIN)
         yield
     except limits.TooMany as error:
@@ -137,7 +139,7 @@ def _store(picture: Picture, versions: "dict[str, File[Any]]") -> Picture:
 @transaction.atomic
 def _insert(picture: Picture) -> None:
     """Check the quota and insert the row. The owner's row lock serializes this with other uploads and account deletion."""
-    if not User.objects.select_for_update().filter(id=picture.owner_id).exists():
+    if not User._base_manager.select_for_update().filter(id=picture.owner_id).exists():
         raise NotTaken("logged_out")  # The account was deleted meanwhile.
     _require_room(picture.owner, picture.stored_bytes)
     picture.save(force_insert=True)

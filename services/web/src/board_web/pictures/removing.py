@@ -106,7 +106,7 @@ def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None
     """Remove the unused pictures of all users, and then the files without a row."""
     # Without `at_once`, skip the owners all of whose pictures were recently seen in a text (`seen_at`).
     may_be_unused = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
-    for owner in User.objects.filter(id__in=Picture.objects.filter(may_be_unused).values("owner_id")):
+    for owner in User._base_manager.filter(id__in=Picture.objects.filter(may_be_unused).values("owner_id")):
         if stop is not None and stop.is_set():
             return
         remove_unused(owner, at_once=at_once)
@@ -143,7 +143,7 @@ def _is_stray(name: str) -> bool:
 
 
 def _is_known_owner(owner_id: int) -> bool:
-    return User.objects.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists()
+    return User._base_manager.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists()
 
 
 class Sweeper(LeaderPeriodic):

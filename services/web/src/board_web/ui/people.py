@@ -8,6 +8,7 @@ from board_events.fields import COMMENT_TEXTS, OPTIONAL_POST_TEXTS
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext as _
+from servicekit.ids import is_imported
 
 from board_web.accounts import selectors
 from board_web.accounts.models import User
@@ -32,7 +33,7 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
     for item in listed:
         name, item["by_staff"], item["picture_hash"] = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
-        item["has_page"] = bool(name)
+        item["has_page"] = bool(name) and not is_imported(item["writer_id"])
         if name == selectors.LEFT:  # The account was deleted.
             _blank_out(item)
         elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):

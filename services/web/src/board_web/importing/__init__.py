@@ -1,0 +1,1 @@
+"""Imports the archive of a mailing list or another forum (ADR 0140)."""

@@ -1,0 +1,30 @@
+"""What imports remember. Addresses, message ids and subjects are stored only as digests."""
+
+import hashlib
+
+from django.db import models
+
+NAME_MAX = 60
+
+
+def digest(*parts: object) -> str:
+    return hashlib.sha256(ascii(parts).encode()).hexdigest()[:32]
+
+
+class Author(models.Model):
+    """The writer of imported texts. `user` is a row without a log-in that owns them and their files."""
+
+    user = models.OneToOneField("accounts.User", models.CASCADE, primary_key=True)
+    key = models.CharField(max_length=32, unique=True)  # Of the address in lower case, or else of the name.
+    name = models.CharField(max_length=NAME_MAX)
+
+
+class Entry(models.Model):
+    """The post or comment that a message has become. It stays when that is deleted."""
+
+    key = models.CharField(max_length=32, unique=True)  # Of the board, and the message's id and time.
+    reference = models.CharField(max_length=32, db_index=True)  # Of the board and the message's id, which replies name.
+    topic = models.CharField(max_length=32, db_index=True)  # Of the board and the subject without prefixes.
+    text_id = models.BigIntegerField(unique=True)
+    article_id = models.BigIntegerField()
+    state = models.CharField(max_length=12)  # "sending" in the latest import, "interrupted" in an earlier one, or "done".

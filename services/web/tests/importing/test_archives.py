@@ -1,0 +1,117 @@
+"""`manage.py import_archive` turns archives into the records that the article and comment services import."""
+
+import gzip
+import io
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_web.accounts.models import User
+from board_web.accounts.services import account_create
+from board_web.importing import archives
+from board_web.pictures.models import Picture
+from board_web.ui import people
+from django.core.management import call_command
+from django.core.management.base import CommandError
+from servicekit.ids import is_imported
+
+Json = dict[str, Any]
+
+
+@dataclass
+class Importer:
+    work: Path
+
+    def __call__(self, *contents: bytes, finishes: bool = True) -> tuple[list[Json], list[Json]]:
+        """Import files with these contents, and return the records of posts and of comments."""
+        for number, content in enumerate(contents):
+            (self.work / f"{number}.in").write_bytes(content)
+        files = [self.work / f"{number}.in" for number in range(len(contents))]
+        for arguments in (files, [])[: 1 + finishes]:
+            call_command("import_archive", self.work, "1", *arguments, stdout=io.StringIO())
+        return self._records("article"), self._records("comment")
+
+    def _records(self, name: str) -> list[Json]:
+        return [json.loads(line) for line in (self.work / name).read_text().splitlines()]
+
+    @property
+    def problems(self) -> list[str]:
+        return (self.work / "problems").read_text(encoding="utf-8").splitlines()
+
+
+@pytest.fixture
+def run(database: Any, settings: Any, tmp_path: Path) -> Importer:
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    return Importer(tmp_path)
+
+
+def mail(name: str, day: int, subject: str, parents: str = "", text: str = "", sender: str = "kim at example.org (Kim)") -> bytes:
+    references = " ".join(f"<{parent}@example.org>" for parent in parents)
+    headers = f"From: {sender}\nMessage-ID: <{name}@example.org>\nSubject: {subject}\nReferences: {references}"
+    return f"From kim at example.org  Tue Jul {day:2} 11:29:44 2012\n{headers}\n\n{text or name}\n\n".encode()
+
+
+def lines(*records: Json) -> bytes:
+    return "\n".join(json.dumps({"date": "2020-01-02T03:04:05Z", "author": "Kim", **record}) for record in records).encode()
+
+
+@pytest.mark.full
+def test_threads_span_files_and_survive_wrong_order_missing_parents_and_cycles(run: Importer) -> None:
+    first = mail("c", 1, "Re: [club] Hike", "ab") + mail("b", 3, "RE: [club] Hike", "a", "b\nFrom here on")
+    second = mail("a", 2, "[club] Hike") + mail("d", 4, "[club] 답장: hike", "x") + mail("e", 5, "[club] Fees", "a")
+    third = mail("f", 6, "Re: [club] [notice] Bus", "g") + mail("g", 7, "Re: [club] Hike", "ag") + mail("h", 8, "[club] Hike")
+    posts, comments = run(b"\n" + first, gzip.compress(second), third + mail("i", 9, "Re: [club] [notice] Lost", "y") + first)
+    assert [(post["title"], post["content"]) for post in posts] == [("Hike", "a"), ("Hike", "h"), ("[notice] Lost", "i")]
+    assert posts[0]["created_at"] == "2012-07-02T11:29:44+00:00"
+    assert sorted(posts, key=lambda post: int(post["id"])) == posts and all(is_imported(post["id"]) for post in posts)
+    assert {comment["article_id"] for comment in comments} == {posts[0]["id"]}
+    texts = {comment["id"]: comment["content"] for comment in comments}
+    assert [(comment["content"], texts.get(comment.get("parent_id"))) for comment in comments] == [
+        *(("b\nFrom here on", None), ("c", "b\nFrom here on"), ("d", None)),
+        *(("Fees\n\ne", None), ("g", None), ("Bus\n\nf", "g")),
+    ]
+
+
+def test_interrupted_import_repeats_its_records_and_a_finished_one_has_none(run: Importer) -> None:
+    archive = mail("a", 1, "Hike") + mail("b", 2, "Re: Hike", "a")
+    posts, comments = run(archive, finishes=False)
+    run(mail("z", 1, "Another import"))
+    assert run(archive) == (posts, comments) and len(posts) == len(comments) == 1
+    no_posts, (reply,) = run(archive + mail("c", 3, "Re: Hike", "b"))
+    assert (no_posts, reply["article_id"], reply["parent_id"]) == ([], posts[0]["id"], comments[0]["id"])
+
+
+def test_authors_have_names_but_no_account_and_no_address(run: Importer) -> None:
+    archive = mail("a", 1, "Ask lee@example.com", text="lee at example.com") + mail("b", 2, "Hi", sender="lee@example.com")
+    posts, _ = run(archive)
+    assert (posts[0]["title"], posts[0]["content"]) == ("Ask …@…", "…@…")
+    people.add_names(posts)
+    assert [(post["writer"], post["has_page"]) for post in posts] == [("Kim", False), ("le…", False)]
+    assert not User.objects.exists()
+    assert account_create(name="Kim", password=None).name == "Kim"
+
+
+@pytest.mark.full
+def test_json_lines_keep_their_order_and_files_and_every_loss_is_named(run: Importer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(archives, "BYTES_MAX", 10_000)
+    for name in ("minutes.pdf", "song.mp3"):
+        (run.work / name).write_bytes(b"content")
+    post = {"id": 1, "title": "Hike", "text": "**go**", "markdown": True, "files": ["minutes.pdf", "song.mp3", "../x"], "tag": 1}
+    replies = [{"id": 2, "parent": 1, "text": "x" * 5000}, {"id": 3, "parent": 2, "text": "**"}]
+    wrong = [{"id": 4, "date": "soon"}, {"id": 5, "date": "2999-01-01"}, {"id": 6, "text": "x" * 10_000}]
+    (record,), (long, reply) = run(b"\xef\xbb\xbf" + lines(post, *replies, *wrong) + b"\n[]\n{")
+    minutes, whole = Picture.objects.order_by("-name")
+    assert record["content"] == f"**go**\n\n[minutes.pdf]({minutes.address.path})"
+    assert len(long["content"]) == 4096 and long["content"].endswith(f"x …\n\n[message.txt]({whole.address.path})")
+    assert int(long["id"]) < int(reply["id"]) and reply["content"] == r"\*\*"
+    expected = "line 4: not", "line 5: not", "line 6: not", "line 7: not", "line 8: not", "'tag'", "../x", "song.mp3", "is cut"
+    assert [part for part, problem in zip(expected, run.problems, strict=True) if part not in problem] == []
+
+
+def test_damaged_and_foreign_files_are_named(run: Importer) -> None:
+    posts, _ = run(gzip.compress(mail("a", 1, "Hike"))[:-4])
+    assert len(posts) == 1 and "0.in: its end is damaged" in run.problems[0]
+    with pytest.raises(CommandError, match="if it is a ZIP file, unpack it first"):
+        run(b"PK\x03\x04")
