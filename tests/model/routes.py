@@ -283,6 +283,7 @@ WITHOUT_TEXTS = {
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
         /mod/boards/{slug}/position /mod/sign-up/invitations/{invitation_id}/revoke /learn /learn/{number} /console/drills
+        /manifest.webmanifest /icon-{side}.png
         /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset}""",
     ),
     *_routes(

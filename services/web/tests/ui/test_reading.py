@@ -36,6 +36,7 @@ Join = Callable[..., Visitor]
 # All that a guest of a members-only site can open.
 OPEN = {
     *("livez", "readyz", "robots.txt", "rules", "settings", "preferences", "logo/<slug:logo_hash>"),
+    *("manifest.webmanifest", "icon-<int:side>.png"),
     *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
     *("login", "logout", "signup", "setup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
     *("mail/confirm", "mail/unsubscribe"),

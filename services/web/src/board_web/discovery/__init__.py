@@ -1,1 +1,1 @@
-"""Atom feeds, the sitemap and robots.txt."""
+"""Atom feeds, the sitemap, robots.txt and the web app manifest."""

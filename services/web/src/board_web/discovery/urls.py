@@ -1,9 +1,9 @@
-"""URL routes of the feeds, the sitemap and robots.txt. `declare` attaches the rule for who may access each route."""
+"""URL routes of the feeds, sitemap, robots.txt and manifest. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.discovery import crawlers, feeds
+from board_web.discovery import crawlers, feeds, home_screen
 from board_web.ui.reading import accepts_tokens
 
 app_name = "discovery"
@@ -12,6 +12,8 @@ urlpatterns = [
     path("b/<slug:slug>.atom", declare(Rule.POSTS, accepts_tokens(feeds.of_board)), name="board-feed"),
     path("popular.atom", declare(Rule.POSTS, accepts_tokens(feeds.popular)), name="popular-feed"),
     path("robots.txt", declare(Rule.OPEN, crawlers.robots), name="robots"),
+    path("manifest.webmanifest", declare(Rule.OPEN, home_screen.manifest), name="manifest"),
+    path("icon-<int:side>.png", declare(Rule.OPEN, home_screen.icon), name="icon"),
     path("sitemap.xml", declare(Rule.POSTS, crawlers.sitemap), name="sitemap"),
     path("sitemap-newest.xml", declare(Rule.POSTS, crawlers.sitemap_part), name="sitemap-newest"),
     path("sitemap-<id:before>.xml", declare(Rule.POSTS, crawlers.sitemap_part), name="sitemap-before"),

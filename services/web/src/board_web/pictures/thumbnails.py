@@ -8,12 +8,14 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import lru_cache
 from typing import IO
 
 from cachetools import TTLCache
 from django.core.files.storage import default_storage
 from django.db import OperationalError
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
@@ -81,3 +83,15 @@ def crop(converted: bytes, *, whole: bool = False, for_mail: bool = False) -> by
     """Crop a re-encoded picture to a square, or with `whole` only scale it. Raises OSError or SubprocessError on failure."""
     command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *["--whole"] * whole, *["--mail"] * for_mail]
     return subprocess.check_output(command, input=converted, env=converting.environment(), timeout=CROP_SECONDS)
+
+
+@lru_cache(6)  # Three sizes, of the present logo and the one before.
+def app_icon(logo: bytes, side: int, colour: str) -> bytes:
+    """Return a home screen's PNG icon of a stored logo, or without one in this colour. Raises Unavailable if that must wait."""
+    if not converting.decoder_lock.acquire(timeout=5 * WAIT_SECONDS):  # A phone asks for several sizes at once.
+        raise Unavailable("another picture is being converted")
+    try:
+        command = [sys.executable, "-P", "-m", "board_web.pictures.app_icon", str(side), "" if logo else colour]
+        return subprocess.check_output(command, input=logo, env=converting.environment(), timeout=CROP_SECONDS)
+    finally:
+        converting.decoder_lock.release()
