@@ -38,5 +38,5 @@ def items(site: Site, user: User | None = None) -> list[Item]:
         Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
         *([Item(*own_address, bool(user.email))] if user is not None and smtp.is_configured() else []),
         Item(_("Invite your members"), _("One link can be for a whole group."), reverse("pages:admission"), has_invited),
-        Item(_("Back up your board"), _("Keep a copy on another machine."), reverse("staff:system"), has_backup),
+        Item(_("Back up your board"), _("A recent backup; keep a copy elsewhere."), reverse("staff:system"), has_backup),
     ]

@@ -51,10 +51,7 @@ def site_form(request: HttpRequest | None = None) -> SiteForm:
     """Build the form. Two page sections submit it, so a field that a POST leaves out keeps its stored value."""
     site = current.load()  # The site's settings row.
     stored = {field: getattr(site, column) for field, column in COLUMNS.items()} | {"zone": get_current_timezone_name()}
-    if request is None or request.method != "POST":
-        form = SiteForm(initial=stored)
-    else:
-        form = SiteForm(stored | request.POST.dict(), request.FILES)
+    form = SiteForm(stored | request.POST.dict(), request.FILES) if request and request.POST else SiteForm(initial=stored)
     form.fields["zone"] = ZoneField()
     return form
 
