@@ -4,7 +4,7 @@
 document.querySelectorAll("select[name=zone]:enabled").forEach((field) => {
   const own = [...field.options].find((option) => option.value === Intl.DateTimeFormat().resolvedOptions().timeZone);
   if (!own || own.selected) return;
-  if ("takesZone" in field.form.dataset) own.selected = true;
+  if ("new" in field.form.dataset) own.selected = true;
   const button = field.form.querySelector("#own-zone");
   button?.append(` ${own.text}`);
   button?.removeAttribute("hidden");
