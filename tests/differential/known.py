@@ -49,6 +49,12 @@ def _sent(difference: Difference, *names: str) -> list[Any]:
 
 KNOWN = (
     Known(
+        "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
+        "[malformed batches](../broker/README.md#checks-of-records) and a few more requests.",
+        "It refuses them.",
+        "Set `log.record.validation.enable=true` and `request.strict.enable=true`.",
+    ),
+    Known(
         "A new topic is known at once.",
         "Metadata may lag.",
         '`fail("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", topic=topic, times=3)`',
@@ -159,12 +165,6 @@ KNOWN = (
             and ErrorCode.UNKNOWN_TOPIC_ID in errors(difference.ours)
         ),
         reason="Both refuse the request, and bad input gets a clear error here.",
-    ),
-    Known(
-        "A transaction's first batch is accepted if it has the next sequence number, even after a stale batch.",
-        "It is refused until the producer has a new epoch.",
-        "Treat `OUT_OF_ORDER_SEQUENCE_NUMBER` as a reason to abort the transaction.",
-        reason="On Kafka, one late duplicate blocks a correct producer. The sequences take a new epoch there.",
     ),
     Known(
         "A Fetch may close a session with any id.",
@@ -344,17 +344,6 @@ KNOWN = (
             and difference.kind.split()[2] in ("NONE", "INVALID_CONFIG")
         ),
         reason="Unknown names are stored and logged, so they have a bound (broker/README.md). No setting has such a name.",
-    ),
-    Known(
-        "A thread count can be changed to any positive number, and has no effect.",
-        "One change can at most halve or double it.",
-        kinds=("*AlterConfigs responses.error_code: INVALID_REQUEST on Kafka, NONE here",),
-        when=lambda difference: any(
-            config["name"] == "num.io.threads" and config["value"] != "8"
-            for resource in difference.step.values["resources"]
-            for config in resource["configs"]
-        ),
-        reason="Scripts that work with release 0.11 would fail (ADR 0108).",
     ),
     Known(
         "A cursor beyond a topic's last partition gives no next cursor for it.",

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from unittest import mock
 
-from tinykraft.testing.settings import RECORD_VALIDATION, SETTINGS_VARIABLE
+from tinykraft.testing.settings import RECORD_VALIDATION, SETTINGS_VARIABLE, STRICT_REQUESTS
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCES = ("broker/src", "libs/wire/src")
@@ -17,7 +17,8 @@ import json, os, sys
 from tinykraft.cli import start
 
 # The earliest releases refuse a setting that they do not know.
-settings = [setting for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"]) if "{RECORD_VALIDATION}" not in setting]
+unknown = {(RECORD_VALIDATION, STRICT_REQUESTS)}
+settings = [setting for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"]) if not setting.startswith(unknown)]
 sys.exit(start.main([f"--override={{setting}}" for setting in settings]))
 """
 Earlier = Callable[[], AbstractContextManager[object]]

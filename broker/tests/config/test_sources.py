@@ -244,9 +244,9 @@ def test_no_password_of_a_file_or_an_override_is_shown(name: str) -> None:
 
 def test_every_kafka_setting_is_either_supported_or_listed_as_unsupported() -> None:
     assert not LATER & BY_NAME.keys()
-    # Three are ours, and two are read by Kafka's authorizer, not by its broker.
+    # Four are ours, and two are read by Kafka's authorizer, not by its broker.
     others = {"unclean.recovery.timeout.ms", "sasl.scram.strict.enable", "super.users", "allow.everyone.if.no.acl.found"}
-    others.add("log.record.validation.enable")
+    others |= {"log.record.validation.enable", "request.strict.enable"}
     assert len((LATER | BY_NAME.keys()) - others - set(THROTTLES)) == 359, "Kafka 4.3 has 359 settings besides broker.id"
 
 

@@ -96,6 +96,14 @@ def test_a_late_duplicate_does_not_hold_up_the_next_transaction() -> None:
     ]
 
 
+def test_on_a_strict_broker_a_late_duplicate_holds_up_the_next_transaction_as_on_kafka() -> None:
+    node = Node()
+    write(node, start(node))
+    node.end(7, committed=True)
+    node.log.producers.start_verification(7, 0, 0, supports_epoch_bump=False, now_ms=0, is_strict=True)
+    assert write(node, start(node, sequence=1), sequence=1) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
 def test_a_new_epoch_has_its_own_lowest_sequence_number() -> None:
     node = Node()
     start(node, sequence=0)

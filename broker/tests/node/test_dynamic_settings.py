@@ -128,3 +128,24 @@ def test_accepted_settings_are_described_and_rejected_ones_are_not_stored(
         assert {name: described(machines, 1, name)[0] for name in settings} == settings
     else:
         assert machines[1].broker.metadata.image.config(BROKER_RESOURCE, "1") == {}
+
+
+@pytest.mark.full
+def test_a_strict_broker_applies_kafkas_further_limits_to_changes() -> None:
+    machines = Machines(request_strict_enable="true")
+    machines.start()
+    refused = {
+        "num.io.threads": "17",
+        "background.threads": "4",
+        "log.cleaner.dedupe.buffer.size": "1000",
+        "log.retention.ms": "0",
+        "log.local.retention.ms": "-1",
+        "max.connection.creation.rate": "0",
+        "group.consumer.assignment.interval.ms": "100000",
+    }
+    for broker in ("", "1"):
+        codes = {name: alter(machines, broker, {name: text}) for name, text in refused.items()}
+        assert codes == dict.fromkeys(refused, ErrorCode.INVALID_REQUEST)
+    assert alter(machines, "", {"num.io.threads": "16"}) is alter(machines, "1", {"num.io.threads": "32"}) is ErrorCode.NONE
+    assert alter(machines, "", {"num.io.threads": None}) is ErrorCode.NONE, "the broker's own value stays in force"
+    assert alter(machines, "1", {"num.io.threads": None}) is ErrorCode.INVALID_REQUEST, "from 32 to the default of 8"

@@ -23,7 +23,20 @@ VALID = {
         "share.isolation.level": "read_committed",
         "share.record.lock.duration.ms": "20000",
     },
-    BROKER_CONFIG: {"log.retention.bytes": "1000000", "message.max.bytes": "2000000", "num.io.threads": "8", "node.id": "1"},
+    BROKER_CONFIG: {
+        "log.retention.bytes": "1000000",
+        "log.retention.ms": "86400000",
+        "log.local.retention.bytes": "2000000",
+        "log.local.retention.ms": "1000",
+        "log.cleaner.dedupe.buffer.size": "2000000",
+        "log.cleaner.threads": "2",
+        "group.consumer.assignment.interval.ms": "2000",
+        "max.connection.creation.rate": "1000",
+        "message.max.bytes": "2000000",
+        "num.io.threads": "16",
+        "num.network.threads": "7",
+        "node.id": "1",
+    },
 }
 ODD_VALUES = (
     *("0", "-1", "-2", "1", "+5", " 7 ", "1_000", "0x10", "1e3", "1.5", "2147483648", "9223372036854775808", "NaN", "٣"),

@@ -59,8 +59,6 @@ class Transactions(Family):
         request = {"transactional_id": TRANSACTIONAL_ID, "acks": -1, "timeout_ms": TIMEOUT_MS, "topic_data": topics}
         if succeeded(self.send("Produce", self.versions("Produce"), **request)):
             self.sequences[index] += 2
-        if "base_sequence" in self.sent.change:  # Kafka may now refuse the right sequence number too (`known.py`).
-            self.begin_new_epoch()
 
     @action(2)
     def commit_offsets(self, group_id: str = GROUP_ID) -> None:

@@ -8,9 +8,11 @@ start.
 import re
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.group_definitions import bound_names
 from tinykraft.config.later import base_name, later_setting
 from tinykraft.config.listeners import LISTENER_PREFIX, PROTOCOL_MAP, find_override
 from tinykraft.config.security import STORE_SETTINGS
@@ -28,6 +30,11 @@ _STORED_ONLY_PREFIXES = ("sasl.kerberos.", "sasl.login.refresh.")
 _PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.")  # These cannot be set for all brokers at once.
 # Of the settings for one listener, only these can be stored for all brokers at once.
 _CLUSTER_WIDE_OVERRIDES = ("max.connections", "max.connection.creation.rate", "num.network.threads")
+_THREAD_COUNTS = """
+background.threads log.cleaner.threads num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.fetchers
+remote.log.manager.copier.thread.pool.size remote.log.manager.expiration.thread.pool.size
+remote.log.manager.follower.thread.pool.size remote.log.reader.threads
+"""
 _BROKER_ID = Setting("broker.id", "int", -1, "The former name of node.id.")
 
 
@@ -88,3 +95,31 @@ def check_listeners(broker: BrokerConfig, stored: Mapping[str, str]) -> None:
     for name in (endpoint.name for endpoint in changed.listeners):
         if broker.listens_on(name) and changed.security_protocol(name) != broker.security_protocol(name):
             raise ConfigError(f"Security protocol cannot be updated for existing listener {name}")
+
+
+def check_strictly(broker: BrokerConfig, before: Mapping[str, str], after: Mapping[str, str]) -> None:
+    """Raise ConfigError for a change of the stored settings that only Kafka's further limits forbid (`request.strict.enable`)."""
+
+    def value(name: str, stored: Mapping[str, str] = after) -> Any:
+        text = stored.get(name, broker.given_text(name))
+        if text is not None:
+            return definition(name).parse(text)
+        return broker.value(name) if name in BY_NAME else definition(name).default
+
+    def require(name: str, holds: bool, allowed: str) -> None:
+        if not holds:
+            raise ConfigError(f"{name}={value(name)} is not allowed with request.strict.enable: it takes {allowed}")
+
+    for name in _THREAD_COUNTS.split():
+        current = value(name, before)
+        require(name, current // 2 <= value(name) <= current * 2, f"half to twice the current value {current}")
+    for name in ("log.retention.ms", "max.connection.creation.rate"):
+        require(name, name not in after or value(name) != 0, "a number other than 0")
+    for name in ("group.consumer.assignment.interval.ms", "group.share.assignment.interval.ms"):
+        low, high = map(value, bound_names(name))
+        require(name, low <= value(name) <= high, f"{low} to {high}")
+    for unit in ("ms", "bytes"):
+        name, total = f"log.local.retention.{unit}", value(f"log.retention.{unit}")
+        require(name, total < 0 or (value(name) != -1 and value(name) <= total), f"at most log.retention.{unit}={total}")
+    name = "log.cleaner.dedupe.buffer.size"
+    require(name, value(name) // value("log.cleaner.threads") > 2**20, "more than 1 MiB for each of log.cleaner.threads")

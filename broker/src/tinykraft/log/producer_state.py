@@ -181,7 +181,7 @@ class ProducerState:
         self.verifications = before.verifications
 
     def start_verification(
-        self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int
+        self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int, is_strict: bool = False
     ) -> VerificationGuard:
         """Return the guard for a transactional write, or `ONGOING` if its transaction is open here and needs no verification.
 
@@ -191,7 +191,9 @@ class ProducerState:
             raise _stale_epoch(producer_id, epoch, entry)
         if self.has_ongoing_transaction(producer_id, epoch):
             return ONGOING
-        return self.verifications.start(producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=now_ms)
+        return self.verifications.start(
+            producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=now_ms, is_strict=is_strict
+        )
 
     def check(
         self, header: BatchHeader, *, sequences: bool = True, guard: VerificationGuard | None = None

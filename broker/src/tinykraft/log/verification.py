@@ -24,6 +24,8 @@ class VerificationGuard:
     lowest_sequence: int
     supports_epoch_bump: bool
     created_ms: int
+    # Whether `lowest_sequence` applies even if the producer's earlier batches are known, as on Kafka.
+    is_strict: bool = False
 
 
 # The guard of a write whose transaction is already open here. It needs no verification, but must still be open at the append.
@@ -37,13 +39,15 @@ class Verifications:
         # By producer id, the oldest first.
         self.guards: dict[int, VerificationGuard] = {}
 
-    def start(self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int) -> VerificationGuard:
+    def start(
+        self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int, is_strict: bool = False
+    ) -> VerificationGuard:
         """Return the producer's guard, creating it if needed. Writes of one transaction share it. `now_ms` is wall time."""
         guard = self.guards.get(producer_id)
         if guard is None:
             if len(self.guards) >= GUARDS_MAX:
                 del self.guards[next(iter(self.guards))]
-            guard = self.guards[producer_id] = VerificationGuard(epoch, sequence, supports_epoch_bump, now_ms)
+            guard = self.guards[producer_id] = VerificationGuard(epoch, sequence, supports_epoch_bump, now_ms, is_strict)
         elif epoch > guard.epoch or (epoch == guard.epoch and sequence < guard.lowest_sequence):
             guard.epoch, guard.lowest_sequence = epoch, sequence
         return guard
@@ -62,8 +66,8 @@ class Verifications:
             return
         if guard.supports_epoch_bump and header.base_sequence != 0 and not has_batches:
             why = "the first one must be 0"
-        elif header.base_sequence > guard.lowest_sequence and not has_batches:
-            # Unlike Kafka, skip this check if batches are known: they fix the next sequence, and a late duplicate would fail it.
+        elif header.base_sequence > guard.lowest_sequence and (guard.is_strict or not has_batches):
+            # Known batches fix the next sequence number, so then this check only lets a late duplicate block a correct producer.
             why = f"{guard.lowest_sequence} has not been written yet"
         else:
             return

@@ -167,8 +167,9 @@ class ReplicaManager:
         Raises KafkaError if this node does not lead, or the producer epoch is stale.
         """
         partition.leading()  # Raises unless this node leads.
+        now_ms, is_strict = self._clock.wall_ms(), self._config.value("request.strict.enable")
         return partition.log.producers.start_verification(
-            producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=self._clock.wall_ms()
+            producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=now_ms, is_strict=is_strict
         )
 
     def append(

@@ -1,4 +1,4 @@
-"""Builds the default settings of a test broker: a loopback port, its own directory, no rebalance delay, and checked records."""
+"""Builds the default settings of a test broker: a loopback port, its own directory, no rebalance delay, and Kafka's checks."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -8,6 +8,7 @@ HOST = "127.0.0.1"
 SETTINGS_VARIABLE = "TINYKRAFT_TESTING_SETTINGS"
 CLIENT_ID = "tinykraft.testing"  # The client id of the requests that this package sends itself.
 RECORD_VALIDATION = "log.record.validation.enable"
+STRICT_REQUESTS = "request.strict.enable"
 
 
 def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | None) -> dict[str, str]:
@@ -18,4 +19,5 @@ def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | Non
         "log.dirs": str(directory),
         "group.initial.rebalance.delay.ms": "0",
         RECORD_VALIDATION: "true",
+        STRICT_REQUESTS: "true",
     } | dict(overrides or {})

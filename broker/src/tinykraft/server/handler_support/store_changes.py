@@ -1,9 +1,9 @@
 """Validates changes to this broker's TLS key and trust stores, listeners and `cordoned.log.dirs` (closed to new replicas).
 
 It runs before the request goes to the controller, which cannot see this broker's files (Kafka's ``ConfigAdminManager``).
+With `request.strict.enable`, Kafka's further limits on changes are checked here too.
 """
 
-from collections.abc import Callable
 from typing import Any
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
-from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners
+from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners, check_strictly
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
@@ -24,12 +24,14 @@ from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft.server.services import NodeServices, RequestContext
 
 _STORES = tuple(setting.name for setting in STORE_SETTINGS)
+_Request = AlterConfigsRequest | IncrementalAlterConfigsRequest
 
 
-def refuse_bad_stores(
-    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices
-) -> None:
+def refuse_bad_stores(request: _Request, context: RequestContext, broker: NodeServices) -> None:
     """If this broker's changes are invalid, remove them from the request and add the error to the response."""
+    if broker.config.value("request.strict.enable"):
+        for name in ("", str(broker.node_id)):  # The empty name stands for all brokers.
+            _refuse_as_kafka_does(request, context, broker, name)
     key = (BROKER_RESOURCE, str(broker.node_id))
     own = [resource for resource in request.resources if (resource.resource_type, resource.resource_name) == key]
     # The controller refuses a resource that is named twice.
@@ -61,9 +63,28 @@ def refuse_bad_stores(
             if any(is_override_of(name.lower(), listener) for name in touched):
                 broker.check_stores(listener, broker.config.changed_by(given))  # Tries to load the files.
     except (ConfigError, KafkaError) as error:
-        code = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST
-        request.resources = [resource for resource in request.resources if resource is not own[0]]  # type: ignore[assignment]
-        context.respond = _with_refusal(context.respond, str(broker.node_id), code, str(error))
+        _refuse(request, context, own[0], error)
+
+
+def _refuse_as_kafka_does(request: _Request, context: RequestContext, broker: NodeServices, name: str) -> None:
+    """Check the changes to the broker resource `name` against this broker's current settings."""
+    named = [each for each in request.resources if (each.resource_type, each.resource_name) == (BROKER_RESOURCE, name)]
+    if len(named) != 1:
+        return
+    # A broker's own settings come last, since they take precedence.
+    stored = {each: broker.metadata.image.config(BROKER_RESOURCE, each) for each in ("", str(broker.node_id))}
+    changed = dict(stored[name]) if isinstance(request, IncrementalAlterConfigsRequest) else {}
+    for config in named[0].configs:
+        if _applies(config, Operation.DELETE):
+            changed.pop(config.name, None)
+        elif _applies(config, Operation.SET) and config.value is not None:
+            changed[config.name] = config.value
+    before, after = ({**shared, **own} for shared, own in (stored.values(), (stored | {name: changed}).values()))
+    try:
+        broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
+        check_strictly(broker.config, before, after)
+    except (ConfigError, KafkaError) as error:
+        _refuse(request, context, named[0], error)
 
 
 def _store_settings(settings: dict[str, str | None]) -> dict[str, str | None]:
@@ -75,12 +96,16 @@ def _applies(config: object, *operations: Operation) -> bool:
     return getattr(config, "config_operation", Operation.SET) in operations
 
 
-def _with_refusal(respond: Callable[[Any], None], broker: str, code: ErrorCode, problem: str) -> Callable[[Any], None]:
+def _refuse(request: _Request, context: RequestContext, refused: Any, error: ConfigError | KafkaError) -> None:
+    """Remove the resource `refused` from the request, and add its error to the response."""
+    request.resources = [resource for resource in request.resources if resource is not refused]  # type: ignore[assignment]
+    code, respond = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST, context.respond
+    refusal = AlterConfigsResourceResponse(
+        error_code=code, error_message=str(error), resource_type=BROKER_RESOURCE, resource_name=refused.resource_name
+    )
+
     def respond_with_refusal(response: Any) -> None:
-        refusal = AlterConfigsResourceResponse(
-            error_code=code, error_message=problem, resource_type=BROKER_RESOURCE, resource_name=broker
-        )
         response.responses.append(refusal)
         respond(response)
 
-    return respond_with_refusal
+    context.respond = respond_with_refusal
