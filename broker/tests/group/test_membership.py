@@ -16,6 +16,7 @@ from tinykraft.group import membership as module
 from tinykraft.group.membership import Client
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 
 from ..coordinator.memory_log import MemoryLog
 from .offsets_log import loaded_coordinator
@@ -55,6 +56,14 @@ def test_member_id_begins_with_the_client_id_or_instance_id() -> None:
     (member,) = fixture.shard.groups["g"].members.values()
     assert member.member_id.startswith("i1-")
     assert (member.client_id, member.client_host) == ("the-client", "/127.0.0.1")
+
+
+def test_a_leave_without_any_id_does_not_remove_the_member_whose_instance_id_is_empty() -> None:
+    fixture, responses = GroupHarness(), []
+    fixture.join(group_instance_id="")
+    members = [MemberIdentity(group_instance_id=None), MemberIdentity(group_instance_id="")]
+    fixture.membership.leave(LeaveGroupRequest(group_id="g", members=members), 4, responses.append)
+    assert [member.error_code for member in responses[0].members] == [ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NONE]
 
 
 def test_number_of_pending_member_ids_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -146,6 +146,13 @@ def test_retention_counts_from_the_commit_if_the_group_has_no_state_timestamp() 
     assert "g" in fixture.shard.groups
 
 
+def test_the_largest_retention_time_does_not_overflow() -> None:
+    fixture = OffsetsHarness()
+    assert fixture.commit(partition(0, 5), retention_time_ms=2**63 - 1) == [ErrorCode.NONE]
+    fixture.offsets.expire()
+    assert fixture.fetched(FIRST).committed_offset == 5
+
+
 def test_offset_with_its_own_retention_time_expires_then() -> None:
     fixture = OffsetsHarness()
     assert fixture.commit(partition(0, 5), retention_time_ms=1000) == [ErrorCode.NONE]

@@ -326,7 +326,7 @@ class Membership:
     def _leave_one(self, group: ClassicGroup, identity: MemberIdentity) -> ErrorCode:
         member_id = identity.member_id
         if member_id == "":
-            known = group.static_members.get(identity.group_instance_id or "")
+            known = None if identity.group_instance_id is None else group.static_members.get(identity.group_instance_id)
             if known is None:
                 return ErrorCode.UNKNOWN_MEMBER_ID
             self.rebalance.drop(group, group.members[known])

@@ -35,6 +35,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import LONG_MAX
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.classic_group import ClassicGroup, Reply
@@ -68,7 +69,7 @@ class Offsets:
         offsets: list[OffsetRecord] = []
         response = OffsetCommitResponse()
         now = self._clock.wall_ms()
-        expires = NO_TIMESTAMP if request.retention_time_ms < 0 else now + request.retention_time_ms
+        expires = NO_TIMESTAMP if request.retention_time_ms < 0 else min(now + request.retention_time_ms, LONG_MAX)
         for topic in request.topics:
             topic_response = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
             response.topics.append(topic_response)

@@ -122,7 +122,9 @@ class ClassicMembers:
             MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id) for identity in wanted
         ]
         for result in responses:
-            member_id = result.member_id or group.static_members.get(result.group_instance_id or "", "")
+            member_id = result.member_id
+            if not member_id and result.group_instance_id is not None:
+                member_id = group.static_members.get(result.group_instance_id, "")
             try:
                 leaving[member_id] = self._consumers.known_member(group, member_id, result.group_instance_id)
             except KafkaError as error:
