@@ -33,7 +33,10 @@ IDENTIFYING = (
 )
 READ_ONLY = ("*Describe*", "List*", "OffsetFetch", "OffsetForLeaderEpoch", "FindCoordinator", "ApiVersions", "ReadShare*")
 # A difference whose kind has one of these words shows that the states differ.
-DIVERGING = ("NONE", "epoch", "Heartbeat assignment", "acquired_records", "ShareFetch error_code: UNKNOWN_SERVER_ERROR")
+DIVERGING = (
+    *("NONE", "epoch", "Heartbeat assignment", "acquired_records"),
+    *(f"ShareFetch {path}: UNKNOWN_SERVER_ERROR" for path in ("error_code", "responses.partitions.error_code")),
+)
 
 
 @dataclass

@@ -152,6 +152,24 @@ KNOWN = (
         reason="No partial batch is sent (ADR 0028). Null and an empty list mean the same to clients.",
     ),
     Known(
+        "A waiting fetch ends with a batch of `fetch.min.bytes`, even if the partition's limit is smaller.",
+        "It counts only that limit, and waits until `fetch.max.wait.ms` has passed.",
+        "Keep `max.partition.fetch.bytes` above `fetch.min.bytes`.",
+        kinds=("Fetch: waits on Kafka, NONE here",),
+        when=lambda difference: (
+            difference.step.resumes is not None
+            and min(_sent(difference, "partition_max_bytes")) < difference.step.values["min_bytes"]
+            and bool(find(difference.ours, "base_offset"))
+        ),
+        reason="A consumer with a backlog never waits for min_bytes. Both answer such a fetch at once if the batch is there.",
+    ),
+    Known(
+        "A client that may not write gets the authorization error even for a batch of an unknown format.",
+        "It gets `CORRUPT_MESSAGE`.",
+        kinds=("Produce *: CORRUPT_MESSAGE on Kafka, *_AUTHORIZATION_FAILED here",),
+        reason="Both refuse the batch. Kafka fails while it looks for transactional batches, before it asks its authorizer.",
+    ),
+    Known(
         "A checked batch with bytes after the end of its gzip or lz4 data is refused.",
         "It is stored.",
         reason="Our codecs cannot read it, so compaction and searches by time would fail on it later.",
@@ -235,9 +253,14 @@ KNOWN = (
         reason="Kafka's choice depends on the history of a hash map. Sequences have no ties.",
     ),
     Known(
-        "A delayed write of a share partition's state cannot undo progress.",
+        "Of members with equal claims, the uniform assignor gives a spare partition to the lowest member id.",
+        "The hashes of the ids decide.",
+        reason="Clients draw their ids at random, so either member gets it on both. Sequences have no such tie.",
+    ),
+    Known(
+        "A delayed write or initialization of a share partition's state cannot undo progress.",
         "It can lower the start offset, or make a finished record available.",
-        reason="Finished records stay finished (ADR 0066). Sequences send no such write.",
+        reason="Finished records stay finished (ADR 0066). Sequences send no such request.",
     ),
     Known(
         "Neighbouring records that are delivered again form one range.",
@@ -378,6 +401,11 @@ KNOWN = (
         "It begins with the first heartbeat.",
         kinds=("BrokerRegistration error_code: * on Kafka, DUPLICATE_BROKER_REGISTRATION here",),
         reason="A real broker sends its first heartbeat at once, so on Kafka the second process only wins a race.",
+    ),
+    Known(
+        "A broker that has shut down can register again at once.",
+        "It is refused until its former session has expired.",
+        reason="Released fixtures and drills restart a broker within a second. Sequences unregister such a broker.",
     ),
     Known(
         "A static quorum does not register a controller that is not among its voters.",

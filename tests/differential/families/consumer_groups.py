@@ -16,6 +16,7 @@ class ConsumerGroups(Offsets):
         self.assigned: dict[str, list[Values]] = defaultdict(list)
         self.instances = {member: self.pick(None, None, f"instance-{member}") for member in MEMBERS}
         self.assignor = self.pick("range", "uniform")  # On Kafka, the history of a hash map decides a tie.
+        self.has_left = False  # Whether a member has left or was refused in the last heartbeat.
 
     def membership(self) -> tuple[str, int, str | None]:
         member = self.pick(*MEMBERS)
@@ -30,6 +31,7 @@ class ConsumerGroups(Offsets):
         keep += [] if epoch else ["instance_id", "member_id"]
         answer = self.send("ConsumerGroupHeartbeat", keep=keep, **identity, **values)
         self.epochs[member] = max(0, answer["member_epoch"]) if succeeded(answer) else self.pick(0, self.epochs[member])
+        self.has_left = not (succeeded(answer) and self.epochs[member])
         if answer.get("assignment"):
             self.assigned[member] = answer["assignment"]["topic_partitions"]
 
@@ -42,6 +44,8 @@ class ConsumerGroups(Offsets):
             changed = self.pick({}, {}, {}, {}, subscription, {"subscribed_topic_regex": self.pick("(", "")})
             self.beat(member, self.epochs[member], topic_partitions=self.pick(None, *[self.assigned[member]] * 3), **changed)
         else:
+            if self.has_left:  # The only partition of shared-b might then be free for either member (`known.py`).
+                subscription = {"subscribed_topic_names": ["shared-a"]}
             options = {"server_assignor": self.pick(None, self.assignor, self.assignor), "rack_id": self.pick(None, "north")}
             timeout = self.pick(-1, *[LONG_WAIT_MS] * 20)
             self.beat(member, 0, rebalance_timeout_ms=timeout, topic_partitions=[], **subscription, **options)

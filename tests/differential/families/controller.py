@@ -61,7 +61,8 @@ class Controller(Family):
         request |= {"offline_log_dirs": self.pick([], [], [UNKNOWN_ID]), "cordoned_log_dirs": self.pick([], [DIRECTORY])}
         end = {"partition_index": 1, "current_leader_epoch": 1, "last_epoch": 1, "end_offset": 1}
         request["log_ends"] = self.pick(None, [end | {"topic_id": self.topic_id("shared-a")}])
-        self.send("BrokerHeartbeat", keep=["current_metadata_offset"], **request, **self.broker)
+        if self.send("BrokerHeartbeat", keep=["current_metadata_offset"], **request, **self.broker).get("should_shut_down"):
+            self.send("UnregisterBroker", exact=True, broker_id=ABSENT_BROKER)  # Its session has ended only here (`known.py`).
 
     @action()
     def unregister_broker(self) -> None:

@@ -24,6 +24,7 @@ class ShareGroups(Family):
         self.reading: set[str] = set()
         self.has_fetched = False
         self.highest_start = 0  # of those sent to the share coordinator
+        self.has_state = False  # Whether the share coordinator may have one for the group "~direct".
         # A first member that finds no state gets its partitions sooner here, which ends the comparison. So this creates one.
         topics = [{"topic_name": TOPIC, "partitions": [{"start_offset": self.pick(-1, 0, 0, 3)}]}]
         self.send("AlterShareGroupOffsets", group_id=GROUP_ID, topics=topics)
@@ -121,7 +122,9 @@ class ShareGroups(Family):
             ("DeleteShareGroupState", {}),
         )
         topics = [{"topic_id": self.topic_id("shared-a"), "partitions": [partition | {"partition": 1}]}]
-        self.send(api, keep=["start_offset", "delivery_count"] if "Write" in api else [], group_id="~direct", topics=topics)
+        keep = ["start_offset", "delivery_count"] if "Write" in api or self.has_state else []
+        self.send(api, keep=keep, group_id="~direct", topics=topics)
+        self.has_state |= "Initialize" in api
         self.highest_start = max([self.highest_start, *find(self.sent.values, "start_offset")])
 
     def inspect(self) -> None:

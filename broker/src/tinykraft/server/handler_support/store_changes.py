@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
-from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners, check_strictly
+from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners, check_strictly, definition
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
@@ -79,6 +79,8 @@ def _refuse_as_kafka_does(request: _Request, context: RequestContext, broker: No
             changed.pop(config.name, None)
         elif _applies(config, Operation.SET) and config.value is not None:
             changed[config.name] = config.value
+        elif config.value is None or definition(config.name).type != "list":
+            return  # The controller refuses this change, with another error.
     before, after = ({**shared, **own} for shared, own in (stored.values(), (stored | {name: changed}).values()))
     try:
         broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
