@@ -329,6 +329,11 @@ KNOWN = (
         reason="Streams groups are not served, and feature levels name only what is built (ADR 0009).",
     ),
     Known(
+        "A group's `streams.*` settings are stored even outside the broker's bounds for them.",
+        "They are refused.",
+        reason="Streams groups are not served, so these settings have no effect (ADR 0056). Sequences do not send them.",
+    ),
+    Known(
         "An invalid request gets an error that names its fault.",
         "Some fail with an exception, as `UNKNOWN_SERVER_ERROR`.",
         kinds=("*error_code: UNKNOWN_SERVER_ERROR on Kafka, *",),

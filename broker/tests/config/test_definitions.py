@@ -194,13 +194,11 @@ def test_a_bad_topic_value_names_the_topics_key() -> None:
     assert parse_topic("retention.ms", "5") == 5
 
 
-@pytest.mark.parametrize(
-    ("name", "default", "text"),
-    [
-        ("preallocate", "false", "true"),
-        ("remote.storage.enable", "false", "true"),
-    ],
-)
+def test_a_topic_may_ask_for_preallocation_as_on_kafka() -> None:
+    assert parse_topic("preallocate", "true") is True
+
+
+@pytest.mark.parametrize(("name", "default", "text"), [("remote.storage.enable", "false", "true")])
 def test_unsupported_topic_value_is_rejected_by_name(name: str, default: str, text: str) -> None:
     assert len(TOPIC_SETTINGS) == 33, "Kafka 4.3 has 33 topic settings"
     assert parse_topic(name, default) == find_topic(name).default

@@ -140,12 +140,13 @@ def test_a_strict_broker_applies_kafkas_further_limits_to_changes() -> None:
         "log.cleaner.dedupe.buffer.size": "1000",
         "log.retention.ms": "0",
         "log.local.retention.ms": "-1",
-        "max.connection.creation.rate": "0",
+        "max.connection.creation.rate": "-1",
         "group.consumer.assignment.interval.ms": "100000",
     }
     for broker in ("", "1"):
         codes = {name: alter(machines, broker, {name: text}) for name, text in refused.items()}
         assert codes == dict.fromkeys(refused, ErrorCode.INVALID_REQUEST)
+    assert alter(machines, "1", {"log.retention.ms": "-2"}) is ErrorCode.NONE
     assert alter(machines, "", {"num.io.threads": "16"}) is alter(machines, "1", {"num.io.threads": "32"}) is ErrorCode.NONE
     assert alter(machines, "", {"num.io.threads": None}) is ErrorCode.NONE, "the broker's own value stays in force"
     assert alter(machines, "1", {"num.io.threads": None}) is ErrorCode.INVALID_REQUEST, "from 32 to the default of 8"

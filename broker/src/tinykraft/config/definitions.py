@@ -339,7 +339,6 @@ BROKER_SETTINGS = (
         topic="preallocate",
         dynamic=True,
         without_effect="segments grow as they are written",
-        unsupported="segments grow as they are written",
     ),
     Setting(
         "log.local.retention.ms",

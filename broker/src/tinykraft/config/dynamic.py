@@ -103,7 +103,7 @@ def check_strictly(broker: BrokerConfig, before: Mapping[str, str], after: Mappi
     def value(name: str, stored: Mapping[str, str] = after) -> Any:
         text = stored.get(name, broker.given_text(name))
         if text is not None:
-            return definition(name).parse(text)
+            return definition(name).parse_given(text)
         return broker.value(name) if name in BY_NAME else definition(name).default
 
     def require(name: str, holds: bool, allowed: str) -> None:
@@ -113,8 +113,10 @@ def check_strictly(broker: BrokerConfig, before: Mapping[str, str], after: Mappi
     for name in _THREAD_COUNTS.split():
         current = value(name, before)
         require(name, current // 2 <= value(name) <= current * 2, f"half to twice the current value {current}")
-    for name in ("log.retention.ms", "max.connection.creation.rate"):
-        require(name, name not in after or value(name) != 0, "a number other than 0")
+    name = "log.retention.ms"
+    require(name, name not in after or value(name) != 0, "a positive number, or -1 for no limit")
+    name = "max.connection.creation.rate"
+    require(name, name not in after or value(name) > 0, "a positive number")
     for name in ("group.consumer.assignment.interval.ms", "group.share.assignment.interval.ms"):
         low, high = map(value, bound_names(name))
         require(name, low <= value(name) <= high, f"{low} to {high}")
