@@ -60,6 +60,7 @@ def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
         ("/v1/articles/{article_id}/board", "put"): ["200"],
         ("/v1/writers/{writer_id}/articles", "get"): ["200"],
         ("/v1/writers/{writer_id}/articles", "delete"): ["200"],
+        ("/v1/writers/{writer_id}/articles", "patch"): ["200"],
         ("/v1/writers/{writer_id}/likes", "get"): ["200"],
         ("/v1/writers/{writer_id}/likes", "delete"): ["200"],
         ("/v1/articles/{article_id}/poll", "get"): ["200"],

@@ -40,6 +40,7 @@ def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
         ("/v1/comments/{comment_id}/hidden", "put"): ["200"],
         ("/v1/comments/{comment_id}/hidden", "delete"): ["200"],
         ("/v1/writers/{writer_id}/comments", "delete"): ["200"],
+        ("/v1/writers/{writer_id}/comments", "patch"): ["200"],
         ("/v1/decisions", "get"): ["200"],
         ("/v1/outbox", "get"): ["200"],
     }

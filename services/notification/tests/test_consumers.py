@@ -223,3 +223,12 @@ def test_text_of_an_archive_notifies_nobody_even_if_it_is_recent(board: Any) -> 
     board.comment(JUN, post, "@철수", at=timezone.now(), id=str(first_imported_id(timezone.now())))
     board.deliver(board.republished(board.log))
     assert not Notification.objects.exists() and not Broadcast.objects.filter(cause__startswith="comment").exists()
+
+
+def test_member_who_takes_over_an_imported_post_gets_its_comments_and_decisions(board: Any) -> None:
+    post = board.post(first_imported_id(timezone.now()))
+    board.comment(JUN, post)
+    board.decide("lock", "article", post)
+    board.edit_post(post, writer_id=str(MINJI))
+    board.deliver(board.log)  # The old writer's event comes again.
+    assert board.summary(MINJI) == [("comment", 1, False), ("decision", 1, True)]

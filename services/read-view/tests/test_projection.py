@@ -9,6 +9,7 @@ strategy `histories` draws a random history, and `deliveries` its events with th
 """
 
 import random
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -21,6 +22,7 @@ from hypothesis import strategies as st
 from read_view import projection
 from servicekit.consuming.store import Document
 from servicekit.envelope import Envelope, format_time
+from servicekit.ids import IMPORT_MARK
 
 
 def apply(document: Document | None, event: Envelope) -> Document:
@@ -217,3 +219,11 @@ def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
         "user.created",
         "user.deleted",
     ]
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_imported_article_moves_to_the_list_of_the_account_that_takes_it_over(step: int) -> None:
+    history = History(str(IMPORT_MARK))
+    created = history.create(BEGIN)
+    events = [replace(created, data=created.data | {"writer_id": str(IMPORT_MARK)}), history.update()]
+    assert [name for name in projection.change(document(events[::step])).places if "writer" in name] == ["writer:5"]

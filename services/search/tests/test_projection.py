@@ -103,3 +103,10 @@ def test_event_and_its_offset_are_committed_together(index: Index) -> None:
     # The replay of a dead letter neither checks nor changes the offset.
     index.indexing.apply(Step("article-topic", 0, 5, 6, is_repeated=True), event)
     assert (len(index.entries()), index.indexing.store.positions([("article-topic", 0)])) == (1, {("article-topic", 0): 0})
+
+
+def test_comment_is_found_by_the_account_that_has_taken_it_over(index: Index) -> None:
+    article = index.write("사과")
+    created = article.comment()
+    index.take(created, saying(created, writer_id="77", comment_version=2))
+    assert (index.found("댓글", writer_id="77"), index.found("댓글", writer_id="9")) == (["1001"], [])

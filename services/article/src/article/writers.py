@@ -7,9 +7,11 @@ for batches in quick succession. `unit_of_work` is a transaction that also saves
 
 from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
-from servicekit.outbox.publishing import unit_of_work
+from servicekit.ids import is_imported
+from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.identity import Caller
 
+from article import audiences, events
 from article.models import Article, Like, Vote
 from article.polls import vote_store
 from article.services import decision_record, erase, like_store
@@ -44,6 +46,19 @@ def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
             decision_record(decision)
         for article in batch:
             erase(article)
+    return len(batch), articles.count()
+
+
+def articles_hand_over(*, author_id: int, writer_id: int, by: Caller) -> tuple[int, int]:
+    """Give a batch of an imported author's articles to an account. Returns how many were given, and how many remain."""
+    if by.id != author_id or not is_imported(author_id):
+        raise PermissionDenied("only an imported author may hand articles over")
+    articles = Article.objects.filter(writer_id=author_id)
+    with unit_of_work():
+        for article in (batch := list(articles.select_for_update().order_by("-id")[:BATCH])):
+            article.writer_id, article.version = writer_id, article.version + 1
+            article.save(update_fields=["writer_id", "version"])
+            publish(events.updated(article, audiences.of_article(article)))
     return len(batch), articles.count()
 
 

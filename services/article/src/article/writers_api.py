@@ -10,9 +10,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import ID_MAX, ContainingField, IdField, TimeField
-from servicekit.rest.identity import caller_of, require_own_id
+from servicekit.rest.identity import HandOverInput, caller_of, require_own_id
 from servicekit.rest.pagination import listed, page
-from servicekit.rest.parsing import query_of
+from servicekit.rest.parsing import body_of, query_of
 
 from article import writers
 from article.api import ArticlePageQuery, StateListOutput
@@ -59,6 +59,13 @@ class ArticlesView(APIView):
     def delete(self, request: Request, writer_id: int) -> Response:
         """Delete a batch of a person's articles. For that person and staff."""
         removed, remaining = writers.articles_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
+        return Response({"removed": removed, "remaining": remaining})
+
+    @extend_schema(request=HandOverInput, responses={200: RemovalOutput})
+    def patch(self, request: Request, writer_id: int) -> Response:
+        """Give a batch of an imported author's articles to an account. It needs the author's token, which only web can sign."""
+        body = body_of(request, HandOverInput)
+        removed, remaining = writers.articles_hand_over(author_id=writer_id, by=caller_of(request), **body)
         return Response({"removed": removed, "remaining": remaining})
 
 

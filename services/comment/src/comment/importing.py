@@ -1,18 +1,21 @@
 """Imports comments from another site, with the ids and times that they had there.
 
-The rows and events are the same as if they had been written here at those times. Only `manage.py import_comments` calls this.
+The rows and events are the same as if they had been written here at those times. An account can later take over their authorship.
 """
 
 from collections.abc import Iterable
 from typing import Any
 
+from django.core.exceptions import PermissionDenied
 from rest_framework import serializers
 from servicekit.ids import is_imported
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
+from servicekit.rest.identity import Caller
 
 from comment import events
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread, Tombstone
+from comment.moderation import BATCH
 from comment.republishing import lock_threads
 
 
@@ -54,3 +57,20 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
         Thread.objects.bulk_update(threads.values(), ["comment_count", "comment_version", "last_comment_at"])
         Comment.objects.bulk_create(comments)
     return len(comments)
+
+
+def comments_hand_over(*, author_id: int, writer_id: int, by: Caller) -> tuple[int, int]:
+    """Give a batch of an imported author's comments to an account. Returns how many were given, and how many remain."""
+    if by.id != author_id or not is_imported(author_id):
+        raise PermissionDenied("only an imported author may hand comments over")
+    comments = Comment.objects.filter(writer_id=author_id, deleted=False)
+    with unit_of_work():
+        article_by_comment = dict(comments.values_list("id", "article_id")[:BATCH])
+        threads = lock_threads(set(article_by_comment.values()))
+        for comment in (batch := list(comments.filter(id__in=article_by_comment))):  # Read again, now under the locks.
+            comment.writer_id, thread = writer_id, threads[comment.article_id]
+            comment.save(update_fields=["writer_id"])
+            thread.change()
+            thread.save()
+            publish(events.created(comment, thread))  # `comment.updated` has no writer.
+    return len(batch), comments.count()

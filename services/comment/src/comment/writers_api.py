@@ -9,11 +9,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import ID, ContainingField
-from servicekit.rest.identity import caller_of, reader_of
+from servicekit.rest.identity import HandOverInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
-from servicekit.rest.parsing import query_of
+from servicekit.rest.parsing import body_of, query_of
 
-from comment import moderation, selectors
+from comment import importing, moderation, selectors
 from comment.api import CommentListOutput, for_caller, token_of
 from comment.articles import articles
 
@@ -57,4 +57,11 @@ class CommentsView(APIView):
         """Delete a batch of a person's comments. For that person and staff."""
         query = query_of(request, ReasonInput)
         removed, remaining = moderation.comments_remove(writer_id=writer_id, by=caller_of(request), **query)
+        return Response({"removed": removed, "remaining": remaining})
+
+    @extend_schema(request=HandOverInput, responses={200: RemovalOutput})
+    def patch(self, request: Request, writer_id: int) -> Response:
+        """Give a batch of an imported author's comments to an account. It needs the author's token, which only web can sign."""
+        body = body_of(request, HandOverInput)
+        removed, remaining = importing.comments_hand_over(author_id=writer_id, by=caller_of(request), **body)
         return Response({"removed": removed, "remaining": remaining})

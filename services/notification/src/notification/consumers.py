@@ -68,6 +68,11 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     reveals_writer = text.writer_id is None and "writer_id" in data  # Whether this is the first event that names the writer.
     was_shown = text.is_shown
     is_moved = not reveals_writer and _is_move(text, event)
+    if version > text.version and text.writer_id is not None and text.writer_id != int(data.get("writer_id", text.writer_id)):
+        reveals_writer = True  # An account has taken over an imported text, and with it the decisions about that.
+        Notification.objects.filter(recipient_id=text.writer_id, text=text, kind=Kind.DECISION).update(
+            recipient_id=int(data["writer_id"]), is_seen=True, is_read=True, mail_priority=None
+        )
     if reveals_writer:
         text.writer_id, text.created_at = int(data["writer_id"]), datetime.fromisoformat(data["created_at"])
         text.parent = key_of(COMMENT, data["parent_id"]) if data.get("parent_id") else ""

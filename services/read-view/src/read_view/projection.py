@@ -23,6 +23,7 @@ from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
+from servicekit.ids import is_imported
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts, the indexes or HANDLERS; a new optional text field of articles raises the sum by itself.
@@ -109,7 +110,9 @@ HANDLERS: dict[str, Handler] = {
 
 def take_content(document: Document | None, article: dict[str, Any]) -> Document:
     """Merge an article from an event or from a response. An item of a short list has an `excerpt` in place of `content`."""
-    stored = take(document, WRITER, {"version": 1, "writer_id": article["writer_id"]})
+    # The writer changes at most once, from an imported author to an account.
+    is_taken_over = is_imported(article.get("article_id") or article["id"]) and not is_imported(article["writer_id"])
+    stored = take(document, WRITER, {"version": 2 if is_taken_over else 1, "writer_id": article["writer_id"]})
     is_same_version = article["version"] == version(stored.get("content"))
     # Ignore an older version. Take the same version again only if it brings a text that is missing here (see `tasks.prune`).
     if article["version"] < version(stored.get("content")) or (is_same_version and (TEXT in stored or "content" not in article)):

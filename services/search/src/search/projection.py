@@ -59,6 +59,8 @@ def comment_written(entries: Entries, data: Data) -> None:
     if data["comment_version"] > before.version:
         texts: Data = {name: data.get(name) for name in COMMENT_TEXTS}
         after = before._replace(version=data["comment_version"], is_deleted=False, **texts)
+        if "writer_id" in data:  # It changes when an account takes over an imported comment.
+            after = after._replace(writer_id=int(data["writer_id"]))
     if "created_at" in data and after.place is None and not after.is_deleted:
         place = entries.new_place(data["created_at"])
         after = after._replace(place=place, writer_id=int(data["writer_id"]), created_at=data["created_at"])

@@ -8,6 +8,7 @@ calls a service's REST API, and `server` is a real Valkey. `services` is a fake 
 outage. Korean test data: 민지 is minji, 댓글 "comment", 본문 "body", 광고 "advertising".
 """
 
+import itertools
 import json
 import os
 import subprocess
@@ -17,6 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -24,15 +26,22 @@ from board_rules.decisions.models import Decision
 from board_services import BoardServices
 from board_web.accounts import erasing, keys, limits, revoking
 from board_web.accounts.models import Departure, User
+from board_web.accounts.services import email_change
 from board_web.clients import writings
-from board_web.clients.http import ask
+from board_web.clients.http import Refused, ask
+from board_web.importing.claims import HandOver
+from board_web.importing.models import Author, digest
+from board_web.mail import subscriptions
 from board_web.moderation.models import Block, Report
 from board_web.personal import account_eraser, leaving
+from board_web.pictures.adding import attachment_add
 from board_web.saved import posts
 from django.contrib.sessions.models import Session
+from django.core.files.uploadedfile import SimpleUploadedFile
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
 from service_suite import HOST, ROOT, ServiceProcess, free_ports
+from servicekit.ids import first_imported_id
 from servicekit.outbox.publishing import now
 from servicekit.upkeep.erasing.waiting import NotErased
 
@@ -269,3 +278,33 @@ def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: St
         assert remaining_ids == {story.ids["discussed"], story.ids["hidden and discussed"]}
     finally:
         ask("PATCH", f"{boards}/{staff_board_id}", user=story.olga, body={"reading": "everybody"})
+
+
+@pytest.mark.parametrize("leaves_at_once", [False, True])
+def test_confirming_an_imported_authors_address_takes_over_their_texts_and_files(
+    story: Story, settings: Any, tmp_path: Path, leaves_at_once: bool
+) -> None:
+    settings.MEDIA_ROOT, minji = tmp_path, story.minji
+    author_id = first_imported_id(now())
+    stand_in = User.objects.create(id=author_id, name="-", folded_name=f"#{author_id}", created_at=now())
+    Author.objects.create(user=stand_in, key=digest("kim@example.org"), name="Kim")
+    file = attachment_add(stand_in, SimpleUploadedFile("a.txt", b"minutes"), "a.txt")
+    story.post(stand_in, "old")
+    story.comment(stand_in, "old", file.address.markdown("a"))
+    for user, kind in itertools.product((story.jun, story.olga), (story.articles, story.comments)):
+        for writer_id in (author_id, user.id):  # Nobody takes texts, or passes their own off as another's.
+            with pytest.raises(Refused, match="403"):
+                ask("PATCH", kind.replace("/v1/", f"/v1/writers/{writer_id}/"), user=user, body={"writer_id": str(minji.id)})
+    for user in (minji, story.jun):  # They share the address, and the first gets the texts.
+        email_change(user, "Kim@example.org")
+        subscriptions.confirm(user)
+    if not leaves_at_once:
+        HandOver().run_once(threading.Event())
+        exported = json.loads(b"".join(download(story.visitor).streaming_content))
+        assert exported["account"]["imported_as"] == ["Kim"] and "old" in [post["title"] for post in exported["posts"]]
+        assert (len(exported["comments"]), len(exported["files"])) == (4, 1)
+        assert [path.parent.name for path in tmp_path.rglob("*.txt")] == [str(minji.id)]
+    leaving.account_delete(minji, by=minji)
+    account_eraser.AccountEraser().erase_due(threading.Event())
+    assert not any(page for user in (stand_in, story.ghost()) for page in writings.comments(user))
+    assert list(writings.articles(stand_in)) == [[]] and not Author.objects.exists()

@@ -190,3 +190,7 @@ class WriterInput(Serializer[Any]):
         if (writer_id := fields.pop("writer_id", None)) is not None:
             require_own_id(request, "writer_id", writer_id)
         return fields
+
+
+class HandOverInput(Serializer[Any]):
+    writer_id = IdInputField(help_text="The account that gets the texts.")

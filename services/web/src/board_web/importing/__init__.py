@@ -1,1 +1,1 @@
-"""Imports the archive of a mailing list or another forum (ADR 0140)."""
+"""Imports the archive of a mailing list or another forum, and gives its texts to the members who wrote them (ADR 0140)."""

@@ -12,11 +12,13 @@ def digest(*parts: object) -> str:
 
 
 class Author(models.Model):
-    """The writer of imported texts. `user` is a row without a log-in that owns them and their files."""
+    """The writer of imported texts. `user` is a row without a log-in that owns them and their files until they are claimed."""
 
     user = models.OneToOneField("accounts.User", models.CASCADE, primary_key=True)
     key = models.CharField(max_length=32, unique=True)  # Of the address in lower case, or else of the name.
     name = models.CharField(max_length=NAME_MAX)
+    member_id = models.BigIntegerField(null=True)  # Who confirmed the address. The row outlasts them until their texts are gone.
+    due_at = models.DateTimeField(null=True)  # Since when texts wait to be handed over.
 
 
 class Entry(models.Model):

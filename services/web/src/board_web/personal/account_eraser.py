@@ -25,6 +25,8 @@ from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
 from board_web.clients import writings
 from board_web.clients.http import Refused, ask
+from board_web.importing.claims import hand_over
+from board_web.importing.models import Author
 from board_web.personal import export_files
 from board_web.pictures.removing import remove_files_of
 
@@ -87,6 +89,9 @@ class AccountEraser(LeaderPeriodic):
 
 def _round(departure: Departure) -> Iterator[None]:
     """Remove the user's data, yielding after each step. Raises Refused, Unavailable or OSError if a step fails."""
+    for author in Author.objects.filter(member_id=departure.user_id):  # Imported texts may not all be the user's yet.
+        yield from hand_over(author, departure.user_id)
+        author.delete()
     remove_files_of(departure.user_id)
     export_files.remove_strays()  # Deletes the user's data export, whose row is gone.
     # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.

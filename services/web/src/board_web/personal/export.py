@@ -27,6 +27,7 @@ from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
+from board_web.importing.models import Author
 from board_web.mail.subscriptions import subscription_of
 from board_web.moderation.models import Block, Report
 from board_web.pictures.models import Picture
@@ -169,6 +170,8 @@ def _account(user: User) -> Json:
     }
     if (factor := second_factor.of(user)) is not None:
         account["second_factor"] = {"may_download_backups": factor.may_download}
+    if names := list(Author.objects.filter(member_id=user.id).values_list("name", flat=True)):
+        account["imported_as"] = names
     if user.invitation_note:
         account["invitation_note"] = user.invitation_note
     if (profile := Profile.objects.filter(user=user).first()) is not None:

@@ -9,6 +9,8 @@ class Migration(migrations.Migration):
         ("user", models.OneToOneField("accounts.User", models.CASCADE, primary_key=True, serialize=False)),
         ("key", models.CharField(max_length=32, unique=True)),
         ("name", models.CharField(max_length=60)),
+        ("member_id", models.BigIntegerField(null=True)),
+        ("due_at", models.DateTimeField(null=True)),
     ]
     entry = [
         ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),

@@ -6,13 +6,15 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
+from django.db.models import F
 from django.utils import translation
 from servicekit.management.progress import ProgressLines
 from servicekit.outbox.publishing import now, unit_of_work
 
-from board_web.importing import archives
+from board_web.importing import archives, claims
 from board_web.importing.converting import Converter
-from board_web.importing.models import Entry
+from board_web.importing.models import Author, Entry
+from board_web.mail.models import Subscription
 from board_web.pictures.models import Picture
 
 BATCH = 25  # Messages in one transaction, for which the pages' writes wait.
@@ -33,6 +35,9 @@ class Command(BaseCommand):
             Entry.objects.filter(state="sending").update(state="interrupted" if files else "done")
             if not files:
                 Picture.objects.filter(owner__author__isnull=False, seen_at=None).update(seen_at=now())
+                Author.objects.exclude(member_id=None).update(due_at=now())
+                for subscription in Subscription.objects.filter(confirmed_email=F("user__email")).order_by("since"):
+                    claims.claim(subscription.user)
                 return
         show, size, done, count = ProgressLines(self.stdout, is_wanted=True), sum(path.stat().st_size for path in files), 0, 0
         with ExitStack() as stack:
