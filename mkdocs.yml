@@ -62,6 +62,8 @@ nav:
       - Notifications and mail: docs/notifications.md
       - Pictures and attachments: docs/pictures.md
       - Private reading: docs/private.md
+      - 한국어:
+          - docs/club.ko.md
   - Learn:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md

@@ -1,4 +1,4 @@
-"""Checks that two shell recipes in the operator's guides still agree with docker-compose.yml and .gitignore."""
+"""Checks that shell recipes in the operator's guides agree with docker-compose.yml, .gitignore and their translation."""
 
 import re
 
@@ -22,3 +22,11 @@ def test_git_ignores_the_data_that_a_restore_puts_aside() -> None:
     """docs/club.md renames the data directory before a restore. Git must ignore the new name, as it ignores `data`."""
     (directory,) = re.findall(r"^mv data (\S+)", (ROOT / "docs/club.md").read_text("utf-8"), re.MULTILINE)
     assert f"/{directory}/" in (ROOT / ".gitignore").read_text("utf-8").splitlines()
+
+
+def test_the_korean_club_guide_has_the_commands_of_the_english_one() -> None:
+    def commands(name: str) -> list[str]:
+        blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / name).read_text("utf-8"), re.DOTALL)
+        return [re.sub(r" +# .*", "", block) for block in blocks]
+
+    assert commands("club.ko.md") == commands("club.md") != []
