@@ -13,7 +13,6 @@ from contextlib import suppress
 from datetime import timedelta
 from email.errors import MessageError
 from email.header import Header
-from email.mime.image import MIMEImage
 from email.utils import make_msgid
 from functools import lru_cache
 from ipaddress import ip_address
@@ -109,10 +108,12 @@ class _Backend(EmailBackend):
 class _Message(EmailMultiAlternatives):
     """A mail with only 7-bit lines, which every server accepts (RFC 6152)."""
 
-    mixed_subtype = 'related; type="multipart/alternative"'  # The only attachment is the logo of the HTML part (RFC 2387).
-
     def message(self, **options: Any) -> Any:
-        mime = super().message(**options)
+        mime: Any = super().message(**options)
+        if self.attachments:  # The only one is the logo of the HTML part (RFC 2387). Django 5 and 6 share no API for that.
+            mime.replace_header("Content-Type", 'multipart/related; type="multipart/alternative"')
+            mime.get_payload(1).replace_header("Content-Disposition", 'inline; filename="logo.png"')
+            mime.get_payload(1)["Content-ID"] = "<logo@board>"
         for part in mime.walk():
             if part["Content-Transfer-Encoding"] == "8bit":
                 part.set_payload(quopri.encodestring(cast("bytes", part.get_payload(decode=True))).decode())
@@ -140,9 +141,7 @@ def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, 
     message = _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers)
     message.attach_alternative(page, "text/html")
     if logo:
-        part = MIMEImage(logo, "png")
-        part["Content-ID"], part["Content-Disposition"] = "<logo@board>", 'inline; filename="logo.png"'
-        message.attach(part)
+        message.attach("logo.png", logo, "image/png")
     return message
 
 
@@ -213,9 +212,8 @@ class Mailer:
         An account gets one mail at most for each of `causes`, or without them for this `what` and the running task's row.
         Raises Deferred if the server has deferred this mail, and task_rows.TryAgain if it accepts none at present.
         """
-        failure_text = (
-            f"the {what} for user {user.id} was not sent through {URL_VARIABLE if settings.SMTP else 'the stored server'}"
-        )
+        through = URL_VARIABLE if settings.SMTP else "the stored server"
+        failure_text = f"the {what} for user {user.id} was not sent through {through}"
         if self._backend is None:
             cause = f"mail is off or paused at /mod/mail, or the worker lacks {URL_VARIABLE}"
             raise task_rows.TryAgain(f"{failure_text}: {cause}", cause)
