@@ -40,9 +40,8 @@ def _send(request: ApprovalMail) -> None:
                 button.url,
                 _("If that is not your account, ignore this message."),
             ]
-            server.send(
-                "approval mail", user, mailer.compose(user, _("Your account has been approved"), paragraphs, button=button)
-            )
+            message = mailer.compose(user, _("Your account has been approved"), paragraphs, button=button)
+            server.send("approval mail", user, message)
     with unit_of_work():
         request.delete()
 

@@ -68,13 +68,10 @@ def _post_key(article: Article) -> str:
 
 def _without_repeats(subscription: Subscription, items: list[Notification], keys: dict[str, str]) -> list[Notification]:
     """Drop repeats of a post, which can arrive by a follow or mention and as a staff notice. The notice is preferred."""
-    if not keys:
-        return items
     mailed_keys = set(MailItem.objects.filter(subscription=subscription, cause__in=keys.values()).values_list("cause", flat=True))
     notice_keys = {keys[item["cause"]] for item in items if item["kind"] == "notice" and item["cause"] in keys}
-    all_keys = (
-        mailed_keys | notice_keys
-    )  # A notice yields only to an earlier mail. Any other item also yields to a notice in `items`.
+    # A notice yields only to an earlier mail. Any other item also yields to a notice in `items`.
+    all_keys = mailed_keys | notice_keys
     return [item for item in items if keys.get(item["cause"]) not in (mailed_keys if item["kind"] == "notice" else all_keys)]
 
 

@@ -178,6 +178,5 @@ def _split(host: str) -> tuple[str, int | None]:
 def _test_message(recipient: str) -> EmailMessage:
     link = deployment.absolute(None, "/")
     paragraphs = [gettext("Mail works. The board can now send password resets and notifications."), link]
-    return mailer.compose(
-        User(email=recipient), gettext("Test message"), paragraphs, button=Link(gettext("Open the board"), link)
-    )
+    button = Link(gettext("Open the board"), link)
+    return mailer.compose(User(email=recipient), gettext("Test message"), paragraphs, button=button)
