@@ -13,9 +13,11 @@ from typing import Any
 import pytest
 from board_web.accounts import admission, services, set_up, standing
 from board_web.accounts.models import SetUp, User
+from board_web.mail.models import ConfirmationMail
 from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone
+from mail_server import MailServer
 from page_visitor import PASSWORD, Visitor, guest
 from servicekit.management.commands import load_rows
 
@@ -48,6 +50,15 @@ def test_link_creates_one_staff_account_whatever_the_sign_up_mode(guest: Visitor
     assert use(second, link, "mina") == 403
     assert list(User.objects.values_list("name", "is_staff", "is_waiting")) == [("olga", True, False)]
     assert set_up.new_link() is None
+
+
+def test_the_chairs_address_is_subscribed_and_gets_a_confirmation(guest: Visitor, settings: Any) -> None:
+    settings.SMTP = {"host": "127.0.0.1", "port": MailServer().port}
+    guest.get(new_link())
+    assert 'name="frequency"' in guest.get("/setup").html
+    assert guest.post("/setup", name="olga", password=PASSWORD, email="olga@example.org", frequency="at_once").status == 303
+    subscription = ConfirmationMail.objects.get().subscription
+    assert (subscription.user.name, subscription.frequency, subscription.is_limited) == ("olga", "at_once", True)
 
 
 def test_a_restore_ends_the_link_that_the_backup_has(guest: Visitor) -> None:

@@ -6,11 +6,12 @@ import re
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_web.accounts import admission, expiry
 from board_web.accounts.models import Invitation, User
-from board_web.mail import notification_mail, subscriptions
+from board_web.mail import invitation_mail, mail_status, notification_mail, subscriptions
 from board_web.mail.models import ConfirmationMail, MailBatch
 from board_web.staff import member_list
 from django.core.files.uploadedfile import SimpleUploadedFile
@@ -111,20 +112,66 @@ def test_without_a_server_staff_get_links_that_confirm_no_address(staff: Visitor
     assert "sign-up is closed" in preview(staff).text
 
 
+def deliver_later() -> None:
+    Invitation.objects.exclude(due_at=None).update(due_at=now())
+    notification_mail.begin_batch(is_bulk=True)
+    run_tasks(again=True)
+
+
 def test_mail_waits_for_the_server_and_a_refused_one_is_shown(staff: Visitor, server: MailServer) -> None:
     confirm(staff, preview(staff, "김민지,minji@example.org"))
     deliver()
     assert states() == {"김민지": "waiting"}
     with server.up():
-        for refusal in ("550 5.1.1 no such user", "452 4.2.2 mailbox is full", "550 5.7.1 not today"):
-            server.refusals = {"RCPT": refusal}
-            run_tasks(again=True)
-            assert "Mail failed" in staff.get("/mod/sign-up").text
-            press(staff, "mail", "김민지")
-            notification_mail.begin_batch(is_bulk=True)
+        server.refusals = {"RCPT": "550 5.1.1 no such user"}
+        deliver_later()
+        assert "Mail failed" in staff.get("/mod/sign-up").text
+        assert all("whose mail has failed: 1" in staff.get(path).text for path in ("/mod/system", "/mod/overview"))
+        press(staff, "mail", "김민지")
         server.refusals = {}
-        run_tasks(again=True)
+        deliver()
     assert states() == {"김민지": "sent"} and len(server.texts) == 1
+    assert "whose mail has failed" not in staff.get("/mod/system").text
+
+
+def test_a_deferred_mail_waits_behind_the_others(staff: Visitor, running: MailServer) -> None:
+    confirm(staff, preview(staff))
+    running.refusals, running.refused_text = {"DATA": "451 4.7.1 quota"}, "minji@example.org"
+    deliver()
+    assert states() == {"김민지": "waiting", "박준": "sent", "이하나": "link"}
+    notification_mail.begin_batch(is_bulk=True)
+    assert not MailBatch.objects.exists() and "451 4.7.1 quota" in str(mail_status.failure())
+    running.refused_text = ""
+    for command, reply in (("RCPT", "450 4.2.0 greylisted"), ("RCPT", "452 4.2.2 mailbox is full"), ("MAIL", "421 closing")):
+        running.refusals = {command: reply}
+        deliver_later()
+        assert states()["김민지"] == "waiting"
+    press(staff, "mail", "박준")
+    Invitation.objects.exclude(due_at=None).update(due_at=now())
+    assert [invitation.note for invitation in invitation_mail.waiting()] == ["박준", "김민지"]
+    running.refusals = {}
+    deliver()
+    assert states()["김민지"] == "sent" and len(running.texts) == 3 and mail_status.failure() is None
+
+
+def test_a_mail_that_is_deferred_for_three_days_has_failed(staff: Visitor, running: MailServer) -> None:
+    confirm(staff, preview(staff, "김민지,minji@example.org"))
+    Invitation.objects.update(expires_at=now() + admission.PERSONAL_LIFETIME - timedelta(days=3))
+    running.refusals = {"RCPT": "550 5.7.1 not today"}
+    deliver()
+    assert states() == {"김민지": "failed"}
+
+
+def test_the_mail_of_a_killed_worker_counts_as_failed(staff: Visitor, running: MailServer, monkeypatch: Any) -> None:
+    confirm(staff, preview(staff, "김민지,minji@example.org"))
+    monkeypatch.setattr(invitation_mail, "unit_of_work", Mock(side_effect=SystemExit))  # The outcome is never stored.
+    with pytest.raises(SystemExit):
+        deliver()
+    expiry.sweep()
+    assert states() == {"김민지": "sending"}
+    monkeypatch.setattr(expiry, "now", lambda: now() + invitation_mail.CLAIM)
+    expiry.sweep()
+    assert states() == {"김민지": "failed"}
 
 
 def test_a_restored_backup_sends_nothing(staff: Visitor, running: MailServer) -> None:

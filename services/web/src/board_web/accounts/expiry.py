@@ -8,7 +8,7 @@ from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
 
 from board_web.accounts import admission, revoking
-from board_web.accounts.models import Attempts, Invitation
+from board_web.accounts.models import Attempts, Delivery, Invitation
 
 INTERVAL_SECONDS = 3600.0
 
@@ -30,6 +30,8 @@ def sweep() -> None:
     Attempts.objects.filter(ends_at__lte=now()).delete()
     for invitation in Invitation.objects.filter(expires_at__lte=now()):
         admission.revoke(invitation.id)
+    # A worker that was killed while it mailed an invitation has stored no outcome.
+    Invitation.objects.filter(delivery=Delivery.SENDING, due_at__lte=now()).update(delivery=Delivery.FAILED, due_at=None)
     revoking.forget_expired()
 
 

@@ -170,6 +170,8 @@ class Invitation(models.Model):
     delivery = models.CharField(max_length=8, default="", db_default="")  # A `Delivery`.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     language = models.CharField(max_length=16, default="", db_default="")
+    due_at = models.DateTimeField(null=True)  # When a deferred mail is tried again, or one that is being sent counts as failed.
+    failure = models.TextField(null=True)  # Why the mail was deferred, if the operator has to know.
 
     class Meta:
         db_table = "account_invitation"

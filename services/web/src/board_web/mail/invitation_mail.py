@@ -1,36 +1,44 @@
 """Mails personal invitations. They go in the batches of bulk mail, which take one thread, so no password reset waits for them."""
 
-from django.db.models import QuerySet
+from datetime import timedelta
+
+from django.db.models import F, QuerySet
 from django.utils import translation
 from django.utils.translation import gettext as _
-from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import deployment, task_rows
 from board_web.accounts import admission
 from board_web.accounts.models import Delivery, Invitation, User
 from board_web.mail import mail_html, mailer
 
+# The shortest pause after a refusal, how long an attempt can take, and for how long a refused mail is tried again.
+RETRY_MIN, CLAIM, AGE_MAX = timedelta(minutes=1), timedelta(minutes=20), timedelta(days=3)
+
 
 def waiting() -> QuerySet[Invitation]:
-    return admission.unused().filter(delivery=Delivery.WAITING)
+    due = admission.unused().filter(delivery=Delivery.WAITING).exclude(due_at__gt=now())
+    return due.order_by(F("due_at").asc(nulls_first=True), "id")  # Mail that was refused goes behind the rest.
 
 
 def send(server: mailer.Mailer, invitation: Invitation) -> None:
-    """Send the mail at most once, and store the outcome. Raises task_rows.TryAgain if other mail would fail too."""
+    """Send the mail at most once, and store the outcome. Raises what `Mailer.send` raises."""
     # The code is made only now, because it is never stored. The update also claims the mail for this task.
-    if not (path := admission.replace_code(waiting().filter(id=invitation.id), Delivery.SENDING)):
+    if not (path := admission.replace_code(waiting().filter(id=invitation.id), Delivery.SENDING, due_at=now() + CLAIM)):
         return
-    person, outcome = User(id=0, name=invitation.note or invitation.email, email=invitation.email), Delivery.FAILED
+    person = User(id=0, name=invitation.note or invitation.email, email=invitation.email)
+    outcome, due_at, failure = Delivery.FAILED, None, None
     try:
         with translation.override(invitation.language):
             button = mail_html.Link(_("Sign up"), deployment.absolute(None, path))
             text = _("%(name)s, you are invited. This link is yours alone, and works once, for 30 days.") % {"name": person.name}
             message = mailer.compose(person, _("Your invitation"), [text, button.url], button=button)
         outcome = Delivery.SENT if server.send("invitation", person, message) else Delivery.FAILED
-    except task_rows.TryAgain as error:  # Only while the server is out of reach does this mail go on waiting.
-        outcome = Delivery.FAILED if isinstance(error, mailer.Deferred) else Delivery.WAITING
-        if error.failure:
-            raise
+    except task_rows.TryAgain as error:
+        if (age := now() - (invitation.expires_at - admission.PERSONAL_LIFETIME)) < AGE_MAX:
+            outcome, due_at, failure = Delivery.WAITING, now() + max(RETRY_MIN, task_rows.pause_after(age)), error.failure
+        raise
     finally:
         with unit_of_work():
-            Invitation.objects.filter(id=invitation.id, delivery=Delivery.SENDING).update(delivery=outcome)
+            claimed = Invitation.objects.filter(id=invitation.id, delivery=Delivery.SENDING)
+            claimed.update(delivery=outcome, due_at=due_at, failure=failure)

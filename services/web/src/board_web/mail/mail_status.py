@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from servicekit.outbox.publishing import now
 
+from board_web.accounts.models import Invitation
 from board_web.mail.models import ApprovalMail, ConfirmationMail, MailBatch, MailItem, ResetMail, SentMail
 
 
@@ -16,7 +17,7 @@ def failure() -> str | None:
     """Return the latest error among the mails that wait for a retry, or None if there is none."""
     first, *others = (
         model._default_manager.filter(due_at__isnull=False, failure__isnull=False).values_list("due_at", "failure")
-        for model in (MailItem, ResetMail, ConfirmationMail, ApprovalMail, MailBatch)
+        for model in (MailItem, ResetMail, ConfirmationMail, ApprovalMail, MailBatch, Invitation)
     )
     latest = first.union(*others, all=True).order_by("-due_at").first()
     return str(latest[1]) if latest else None

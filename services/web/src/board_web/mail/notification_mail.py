@@ -60,10 +60,14 @@ def _send_batch(batch: MailBatch) -> None:
         for user_id in dict.fromkeys(in_order.values_list("subscription_id", flat=True)[:MAILS_MAX]):
             if not sending.is_over:
                 sending.send_due(user_id)
-        while batch.is_bulk and not sending.is_over and (invitation := invitation_mail.waiting().last()):
-            invitation_mail.send(server, invitation)
-            sending.sent += 1
-    if sending.refused and not sending.sent and _due().filter(is_bulk=batch.is_bulk).exists():
+        while batch.is_bulk and not sending.is_over and (invitation := invitation_mail.waiting().first()):
+            try:
+                invitation_mail.send(server, invitation)
+                sending.sent += 1
+            except mailer.Deferred as error:
+                log.warning("%s", error)
+                sending.refused += 1
+    if sending.refused and not sending.sent and (sending.is_over or _due().filter(is_bulk=batch.is_bulk).exists()):
         # The server has probably hit a sending quota. Retrying the task with back-off keeps a long queue from hammering it.
         raise task_rows.TryAgain(f"the mail server has taken none of {sending.refused} notification mails")
     with unit_of_work():
@@ -112,9 +116,8 @@ class _Sending:
         except Refused as error:  # The notification service answered 4xx. The items are due again when the claim ends.
             log.warning("the mail for user %d is tried again in %s: %s", user_id, CLAIM, error)
         except (task_rows.TryAgain, Unavailable) as error:  # Release the claim on the remaining items, and retry the task.
-            _update_unsent(
-                subscription, causes, due_at=now(), failure=error.failure if isinstance(error, task_rows.TryAgain) else None
-            )
+            failure = error.failure if isinstance(error, task_rows.TryAgain) else None
+            _update_unsent(subscription, causes, due_at=now(), failure=failure)
             raise task_rows.TryAgain(str(error)) from None
 
     def _send(self, subscription: Subscription, mail: "Mail", *, is_first: bool) -> None:

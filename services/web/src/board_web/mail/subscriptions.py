@@ -1,6 +1,7 @@
 """A member's choice of notifications by mail, and the confirmation of their address (double opt-in)."""
 
 import secrets
+from contextlib import suppress
 from datetime import datetime, timedelta
 
 from django.conf import settings
@@ -62,18 +63,21 @@ def choose(user: User, *, frequency: str, language: str = "", is_limited: bool |
 
 def ask_to_confirm(subscription: Subscription) -> bool:
     """Enqueue a confirmation mail if one is needed, and return whether it was. Raises limits.TooMany at the rate limit."""
-    if (
-        smtp.load() is None  # No mail server is set up.
-        or subscription.frequency == Frequency.NEVER
-        or subscription.is_confirmed
-        or not subscription.user.email
-    ):
+    is_needed = subscription.frequency != Frequency.NEVER and subscription.user.email and not subscription.is_confirmed
+    if not is_needed or smtp.load() is None:  # It is None if no mail server is set up.
         return False
     limits.count_mail(subscription.user)
     with unit_of_work():
         ConfirmationMail.objects.filter(subscription=subscription).delete()
         CONFIRMATIONS.begin(ConfirmationMail(subscription=subscription))
     return True
+
+
+def take_offer(user: User, frequency: str) -> None:
+    """Store what a new member chose in `forms.offer`, if anything, and ask them to confirm their address."""
+    if frequency:
+        with suppress(limits.TooMany):  # The home page offers another link.
+            ask_to_confirm(choose(user, frequency=frequency, is_limited=True))
 
 
 def address_changed(user: User) -> bool:
@@ -140,7 +144,7 @@ def skip_restored_mail() -> None:
     if MailServer._meta.db_table in tables:
         MailServer.objects.update(place="")  # A server is used only by the deployment that its `place` names.
     if MigrationRecorder.Migration.objects.filter(name__endswith="_personal_invitations").exists():
-        Invitation.objects.filter(delivery__in=(Delivery.WAITING, Delivery.SENDING)).update(delivery=Delivery.FAILED)
+        Invitation.objects.filter(delivery__in=(Delivery.WAITING, Delivery.SENDING)).update(delivery=Delivery.FAILED, due_at=None)
     if ApprovalMail._meta.db_table in tables:
         ApprovalMail.objects.update(due_at=None)  # A row without `due_at` counts as finished.
     if Subscription._meta.db_table in tables:

@@ -10,7 +10,7 @@ from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
 from django.views.decorators.http import require_safe
 
-from board_web.accounts.models import User
+from board_web.accounts.models import Delivery, Invitation, User
 from board_web.mail import mail_status, smtp
 from board_web.moderation import reports
 from board_web.staff import backups, health_notes, health_parts
@@ -48,6 +48,9 @@ def _mail() -> Finding:
     if (in_use := smtp.load()) is None and smtp.stored() is not None:  # A server is stored, but paused.
         text = _("Mail is paused: this board was restored or has a new address. Save to resume, unless it is a copy.")
         return Finding(State.NEEDS_ATTENTION, text, link=link)
+    if count := Invitation.objects.filter(delivery=Delivery.FAILED).count():
+        text = _("Invitations whose mail has failed: %(count)s. Send them again, or revoke them.") % {"count": count}
+        return Finding(State.NEEDS_ATTENTION, text, link=(reverse("pages:admission", fragment="unused"), _("Invitations")))
     if in_use is None:
         return Finding(State.WELL, _("No mail server is set up, so the board sends no mail."), link=link)
     if mail_status.has_unconfirmed():

@@ -101,9 +101,7 @@ def _sign_up(request: HttpRequest, form: SignUpForm, mailed_to: str) -> HttpResp
         else:
             if mailed_to and user.email.lower() == mailed_to.lower():  # Only the reader of that mailbox had the link.
                 subscriptions.confirm(user)
-            if frequency:
-                with suppress(limits.TooMany):  # The home page offers another link.
-                    subscriptions.ask_to_confirm(subscriptions.choose(user, frequency=frequency, is_limited=True))
+            subscriptions.take_offer(user, frequency)
             if user.is_waiting:  # Staff have to approve the account first.
                 return render(request, "pages/waiting.html", status=HTTPStatus.ACCEPTED)
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])

@@ -94,7 +94,7 @@ def _again(request: HttpRequest) -> HttpResponse:
     invitation_id = parse_id(request.POST.get("link") or request.POST.get("mail", "")) or 0
     chosen = admission.unused().exclude(delivery="").filter(id=invitation_id)
     delivery = Delivery.LINK if "link" in request.POST or chosen.filter(email="") else Delivery.WAITING
-    path = admission.replace_code(chosen, delivery, expires_at=now() + admission.PERSONAL_LIFETIME)
+    path = admission.replace_code(chosen, delivery, expires_at=now() + admission.PERSONAL_LIFETIME, due_at=None)
     if path and delivery == Delivery.LINK:
         return _page(request, InvitationForm(), link=absolute(request, path))
     return see_other(f"{PAGE}?saved=1#unused")

@@ -14,6 +14,7 @@ from servicekit.rest.problems import BadInput
 
 from board_web.accounts import services, set_up
 from board_web.deployment import board_command
+from board_web.mail import subscriptions
 from board_web.pages.forms import SignUpForm
 from board_web.site.current import current
 from board_web.ui.forms import ZoneField, explain
@@ -58,6 +59,7 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
             form.add_error("password", error)
         else:
             current.change(zone=typed["zone"] or current.site.zone)
+            subscriptions.take_offer(user, typed.get("frequency", ""))
             del request.session[SESSION_KEY]
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
             return see_other(reverse("staff:overview"))
