@@ -176,7 +176,7 @@ SILENCED_SYSTEM_CHECKS += ["templates.W003"]  # The template library `i18n` repl
 # Behind a proxy the board requires HTTPS, unless its public URL uses plain HTTP.
 if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True
-    SECURE_REDIRECT_EXEMPT = ["^livez$", "^readyz$"]
+    SECURE_REDIRECT_EXEMPT = ["^livez$", "^readyz$", "^v1/site$"]  # Nightly backups ask for the site over plain HTTP.
     if PUBLIC_URL:
         SECURE_SSL_HOST = PUBLIC_URL.removeprefix("https://")
         # Programs on the board's machine get their tokens at this service's own port, as they use the other services.

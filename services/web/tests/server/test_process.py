@@ -92,6 +92,8 @@ def test_behind_a_proxy_http_is_redirected_and_cookies_are_secure(
     with ServiceProcess(MANAGE, "web", tmp_path / "web.log", BOARD_PROXY="127.0.0.1") as web:
         plain = requests.get(f"{web.url}/login", timeout=30, allow_redirects=False)
         assert (plain.status_code, plain.headers["Location"]) == (301, f"{web.url}/login".replace("http", "https"))
+        site = requests.get(f"{web.url}/v1/site", timeout=30, allow_redirects=False)  # Nightly backups depend on it.
+        assert site.status_code == 200 and "is_club" in site.json()
         proxied = requests.get(f"{web.url}/login", timeout=30, headers={"X-Forwarded-Proto": "https"})
         assert proxied.ok and "Strict-Transport-Security" in proxied.headers and "Secure" in proxied.headers["Set-Cookie"]
 
