@@ -17,6 +17,7 @@ import pyotp
 import pytest
 from board_web.accounts import limits, second_factor, standing
 from board_web.accounts.models import Attempts, Revocation, SecondFactor, User
+from board_web.mail import subscriptions
 from board_web.personal import leaving
 from board_web.staff import backups
 from django.core.management import CommandError, call_command
@@ -240,16 +241,19 @@ def test_the_permission_ends_and_does_not_come_back(phone: Phone, archive: bytes
     assert SecondFactor.objects.exists() and download(phone) is None
 
 
-def test_the_other_staff_are_told_for_good(phone: Phone, archive: bytes, join: Join, settings: Any) -> None:
+def test_the_other_staff_are_told_for_good(phone: Phone, archive: bytes, join: Join, settings: Any, caplog: Any) -> None:
     ivan, _mina, server = join("ivan", is_staff=True, language="en"), join("mina"), MailServer()
     for name in ("olga", "ivan", "mina"):
         User.objects.filter(name=name).update(email=f"{name}@example.org")
     settings.SMTP, settings.DEFAULT_FROM_EMAIL = {"host": "127.0.0.1", "port": server.port}, "board@example.org"
     manage("staff", "--second-factor=allow", "olga")
     assert download(phone) == archive  # The mail server is down.
+    assert re.search(r"backup mail for user \d+ was not sent .*; it is not tried again", caplog.text)
     with server.up():
         assert download(phone) == archive
-    (mail,) = server.received
+        (mail,) = server.received
+        subscriptions.choose(User.objects.get(name="ivan"), frequency="never", language="ko")
+        assert download(phone) == archive and "백업" in server.texts[1]
     assert b"To: ivan@example.org" in mail and "olga downloaded a backup" in server.texts[0]
     assert "olga" in backups.recent_downloads().text
     leaving.account_delete(olga(), by=olga())

@@ -1,8 +1,8 @@
 """The download of the newest nightly backup, and how the other staff learn of it (ADR 0142)."""
 
+import logging
 import os
 import shlex
-from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from board_rules.decisions.models import Decision
 from django.conf import settings
 from django.http import FileResponse, HttpRequest, HttpResponse
 from django.urls import reverse
-from django.utils import timezone
+from django.utils import timezone, translation
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
 from django.views.decorators.cache import never_cache
@@ -20,12 +20,13 @@ from django.views.decorators.http import require_http_methods
 from board_web import deployment, task_rows
 from board_web.accounts import second_factor, selectors, standing
 from board_web.accounts.models import User
-from board_web.mail import mailer
+from board_web.mail import mailer, subscriptions
 from board_web.staff.health_findings import Finding, State
 from board_web.ui.forms import CodeForm
 from board_web.ui.responses import form_page
 from board_web.ui.signed_in import for_staff
 
+log = logging.getLogger(__name__)
 ACTION, REPORTED = "download_backup", timedelta(days=7)  # The action in the moderation log, and how long it needs attention.
 TOLD = gettext_lazy("%(names)s downloaded a backup with all private data. If that was not agreed, tell the server’s owner.")
 
@@ -46,10 +47,13 @@ def download(request: HttpRequest, user: User) -> HttpResponse:
     with standing.deciding(user, user):
         decision.save(force_insert=True)
     # The mails go out before the file, so the downloader cannot cancel them afterwards.
-    with suppress(task_rows.TryAgain), mailer.Mailer() as server:
-        for other in User.objects.filter(is_staff=True).exclude(id=user.id).exclude(email=""):
-            with suppress(mailer.Deferred):
+    for other in User.objects.filter(is_staff=True).exclude(id=user.id).exclude(email=""):
+        chosen = subscriptions.subscription_of(other)
+        try:
+            with translation.override(chosen.language if chosen else request.LANGUAGE_CODE), mailer.Mailer() as server:
                 server.send("backup mail", other, mailer.compose(other, _("Backup downloaded"), [TOLD % {"names": user.name}]))
+        except task_rows.TryAgain as error:
+            log.error("%s; it is not tried again", error)
     response = FileResponse(path.open("rb"), as_attachment=True, content_type="application/zip")
     response.block_size = 1 << 16
     return response  # type: ignore[return-value]  # The decorators only pass it on.
