@@ -11,8 +11,8 @@ import re
 import pytest
 from browser.accessibility import small_targets, violations
 from browser.conftest import NewVisitor
-from browser.visitor import Theme
-from playwright.sync_api import Page
+from browser.visitor import Theme, Visitor
+from playwright.sync_api import Page, expect
 from repeats import soak_after
 from running_board import EmbeddedBoard
 
@@ -83,15 +83,20 @@ def test_first_visit_stays_within_the_request_and_byte_budget(visitor: NewVisito
     path = visitor().paths()[name]
     user = visitor()
     sizes = transfers(user.page)
-    user.open(path)
-    user.page.wait_for_load_state("networkidle")
+    load(user, path)
     assert 1 < len(sizes) <= FIRST_REQUESTS_MAX
     assert 1000 < sum(sizes) <= most
     again = transfers(user.page)
-    user.open(path)
-    user.page.wait_for_load_state("networkidle")
+    load(user, path)
     # On a second visit only the HTML is transferred. A post's page also asks how far its Kafka event has been processed.
     assert len([size for size in again if size]) == 1 + (name == "post")
+
+
+def load(user: Visitor, path: str) -> None:
+    """Open a page and wait for all its requests. A post's trace is fetched after rendering, so the network can be idle before."""
+    user.open(path)
+    expect(user.page.locator("[data-way]:not(:has(.way-steps))")).to_have_count(0)
+    user.page.wait_for_load_state("networkidle")
 
 
 def transfers(page: Page) -> list[int]:

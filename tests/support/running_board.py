@@ -31,6 +31,8 @@ ORIGINS = ("article", "comment")
 AUTHOR = 1
 # The people of tests and benchmarks sign up as members do, and then post faster than anybody can type.
 NO_LIMITS = {"BOARD_POSTING_LIMITS": "off"}
+# A club's nightly backup begins five minutes after the start. It would take CPU time, and hold the purge's lock.
+NO_BACKUPS = {"BOARD_BACKUPS": "off"}
 ANSWER_TIMEOUT_SECONDS = 30.0
 # Only tests that ask for more time than others reach it: three JVMs start slowly.
 COMMAND_TIMEOUT_SECONDS = 900.0
@@ -149,7 +151,7 @@ class EmbeddedBoard(RunningBoard):
         self.layout, self.reserved_ports = _free_layout(data, external_broker, brokers)
         super().__init__(self.layout.urls(), self.layout.bootstrap_servers)
         # The processes of this interpreter's environment, whichever it is.
-        self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **NO_LIMITS, **(environment or {})}
+        self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **NO_LIMITS, **NO_BACKUPS, **(environment or {})}
         if external_broker:
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
         self._staff_token, self._reuse_token_until = "", 0.0
