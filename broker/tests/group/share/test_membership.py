@@ -120,6 +120,16 @@ def test_a_member_that_must_wait_for_the_next_assignment_asks_again_soon(node: N
     assert [assigned(node.ask(beat("a", first.member_epoch))) for _ in range(2)] == [[0], [0]]
 
 
+def test_a_strict_broker_repeats_an_assignment_only_to_a_member_that_names_its_topics() -> None:
+    node = make_node(request_strict_enable="true")
+    first, second = node.ask(beat("a")), node.ask(beat("b"))
+    node.pass_time(1000)
+    node.ask(beat("b", second.member_epoch))
+    assert assigned(node.ask(beat("a", first.member_epoch))) == [0]
+    assert node.ask(beat("a", first.member_epoch)).assignment is None
+    assert assigned(node.ask(beat("a", first.member_epoch, ["t"]))) == [0]
+
+
 def test_unsubscribed_topic_is_removed_before_the_next_assignment(node: Node) -> None:
     epoch = node.ask(beat()).member_epoch
     response = node.ask(beat("a", epoch, ["other"]))

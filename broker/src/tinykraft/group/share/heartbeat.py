@@ -141,8 +141,9 @@ class Heartbeat:
             member_id=member.member_id, member_epoch=member.epoch, heartbeat_interval_ms=interval
         )
         # Resend the assignment if the member names its topics (at a join or after an error), or missed a response (old epoch).
-        may_lack_assignment = request.subscribed_topic_names is not None or request.member_epoch != before.epoch
-        if may_lack_assignment or member.assigned != before.assigned:
+        # Kafka does only the first, but released Celery workers rely on the second.
+        has_missed = request.member_epoch != before.epoch and not shares.node.config.value("request.strict.enable")
+        if request.subscribed_topic_names is not None or has_missed or member.assigned != before.assigned:
             topics = [
                 TopicPartitions(topic_id=key, partitions=sorted(indexes)) for key, indexes in sorted(member.assigned.items())
             ]

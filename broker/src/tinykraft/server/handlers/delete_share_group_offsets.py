@@ -26,7 +26,9 @@ def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, bro
         shares = shares_of(request.group_id, broker)  # The group's coordinator on this broker.
         group = shares.find(request.group_id)
         known = group.partitions.topics  # The ids of the topics in which the group has offsets.
-        topics = [_checked(name, known, context, broker) for name in dict.fromkeys(topic.topic_name for topic in request.topics)]
+        checked = [_checked(topic.topic_name, known, context, broker) for topic in request.topics]
+        # As in Kafka, a repeated topic is deleted once, and refused each time.
+        topics = [*{index if topic.error_code else topic.topic_id: topic for index, topic in enumerate(checked)}.values()]
         shares.delete_offsets(group, frozenset(topic.topic_id for topic in topics if not topic.error_code), deleted)
     except KafkaError as error:
         return DeleteShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)

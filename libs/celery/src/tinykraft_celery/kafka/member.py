@@ -80,7 +80,8 @@ class Member:
             group_id=self.topic.name,
             member_id=self.membership.member_id,
             member_epoch=epoch,
-            subscribed_topic_names=[self.topic.name] if epoch == JOIN else None,
+            # Naming the topic asks for the assignment again, which Kafka does not otherwise repeat after a lost response.
+            subscribed_topic_names=[self.topic.name] if epoch == JOIN or not self._is_assigned else None,
         )
         # A coordinator may hold a join for 3 s, while it prepares the partitions.
         with within(REQUEST_TIMEOUT_S if epoch == JOIN else BEAT_TIMEOUT_S):
