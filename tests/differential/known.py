@@ -101,7 +101,12 @@ KNOWN = (
             and min(_sent(difference, "current_leader_epoch"), default=0) < 0
             and not difference.step.values["rack_id"]
             and max(_sent(difference, "replica_id")) < 0
-            and ("node_endpoints" in difference.kind or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours))
+            and (
+                "node_endpoints" in difference.kind
+                or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours)
+                # The refused partition leaves a small response's room to the next one.
+                or (difference.step.values["max_bytes"] < 1000 and len(_sent(difference, "partition")) > 1)
+            )
         ),
         reason="The released Celery transport and command line tools name no epoch, and find a new leader through this error.",
     ),
@@ -129,10 +134,11 @@ KNOWN = (
         kinds=(
             "Fetch*INVALID_REQUEST here",
             "Fetch responses*: more here",
+            "Fetch node_endpoints: fewer here",
             "Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",
         ),
         when=lambda difference: (
-            bool(errors(difference.ours))
+            (bool(errors(difference.ours)) or "node_endpoints" in difference.kind)
             and (
                 min(_sent(difference, "max_bytes", "partition_max_bytes")) < 0
                 or _sent(difference, "isolation_level")[0] not in (0, 1)
@@ -155,13 +161,32 @@ KNOWN = (
         "A waiting fetch ends with a batch of `fetch.min.bytes`, even if the partition's limit is smaller.",
         "It counts only that limit, and waits until `fetch.max.wait.ms` has passed.",
         "Keep `max.partition.fetch.bytes` above `fetch.min.bytes`.",
-        kinds=("Fetch: waits on Kafka, NONE here",),
+        kinds=("Fetch: waits on Kafka, NONE here", "Fetch: waits on Kafka, OFFSET_OUT_OF_RANGE here"),
         when=lambda difference: (
             difference.step.resumes is not None
             and min(_sent(difference, "partition_max_bytes")) < difference.step.values["min_bytes"]
-            and bool(find(difference.ours, "base_offset"))
+            and bool(find(difference.ours, "base_offset") or errors(difference.ours))
         ),
         reason="A consumer with a backlog never waits for min_bytes. Both answer such a fetch at once if the batch is there.",
+    ),
+    Known(
+        "A response that ends before the log's end lists only the aborted transactions of its own records.",
+        "It may list later ones too.",
+        kinds=("Fetch responses.partitions.aborted_transactions: fewer here",),
+        when=lambda difference: min(_sent(difference, "max_bytes", "partition_max_bytes")) < 1000,
+        reason="Kafka takes the response's end from its sparse index. Clients ignore a transaction that begins later.",
+    ),
+    Known(
+        "A reassignment that names a partition twice raises its leader epoch once.",
+        "It raises it twice.",
+        reason="Clients only compare epochs. Sequences that remove replicas name each partition once.",
+    ),
+    Known(
+        "DescribeTopicPartitions refuses only the topic with an empty name.",
+        "Without an authorizer, the whole request fails with an exception.",
+        kinds=("DescribeTopicPartitions topics.error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
+        when=lambda difference: "" in _sent(difference, "name"),
+        reason="Both refuse that name, and bad input gets a clear error here.",
     ),
     Known(
         "A client that may not write gets the authorization error even for a batch of an unknown format.",

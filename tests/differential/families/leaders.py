@@ -43,7 +43,8 @@ class Leaders(Records):
     def move_replicas(self) -> None:
         partition = {"partition_index": self.pick(*PARTITIONS), "replicas": self.random.sample(NODES, self.pick(2, 3))}
         topics = [{"name": TOPIC, "partitions": [partition]}]
-        self.send("AlterPartitionReassignments", topics=topics, allow_replication_factor_change=self.chance(0.8))
+        keep = ["topics[]", "partitions[]"]  # A repeated partition would raise its leader epoch twice on Kafka (`known.py`).
+        self.send("AlterPartitionReassignments", keep=keep, topics=topics, allow_replication_factor_change=self.chance(0.8))
         self.send("ListPartitionReassignments", topics=[{"name": TOPIC, "partition_indexes": [*PARTITIONS]}])
         self.send("DescribeTopicPartitions", node=self.pick(*NODES), topics=[{"name": TOPIC}])
         self.look_up()
