@@ -174,6 +174,10 @@ def test_the_mail_of_a_killed_worker_counts_as_failed(staff: Visitor, running: M
     assert states() == {"김민지": "failed"}
 
 
+def test_the_preview_names_an_address_that_is_not_used(staff: Visitor) -> None:
+    assert "Not used: mum@example.org" in preview(staff, "Name,Parent email,Email\nAnn,mum@example.org,ann@example.org").text
+
+
 def test_a_restored_backup_sends_nothing(staff: Visitor, running: MailServer) -> None:
     confirm(staff, preview(staff))
     notification_mail.begin_batch(is_bulk=True)

@@ -87,6 +87,64 @@ def test_each_row_that_is_not_understood_has_its_number_and_a_reason() -> None:
     ]
 
 
+def test_a_row_can_have_several_people() -> None:
+    for content in (
+        "성명,이메일,성명,이메일\n김민지,minji@example.org,박준,jun@example.org",
+        "번호,성명,이메일,,번호,성명,이메일\n1,김민지,minji@example.org,,3,,\n2,,,,4,박준,jun@example.org",
+        "김민지 <minji@example.org>; 박준 <jun@example.org>;",
+        '"김민지" <minji@example.org>, "박준" <jun@example.org>',
+    ):
+        assert [(row.name, row.email) for row in rows_of(content)] == [MINJI, JUN], content
+    assert people_of("a@x.org, b@x.org\nc@x.org") == [("", "a@x.org"), ("", "b@x.org"), ("", "c@x.org")]
+
+
+def test_an_address_that_is_not_used_is_named() -> None:
+    for content, unused in (
+        ("Ann,ann@x.org,Bob,bob@x.org", "bob@x.org"),
+        ("Name,Email,Email\nAnn,ann@x.org,work@x.org", "work@x.org"),
+        ("Name,Email,Note\nAnn,ann@x.org,ANN@x.org or bob@x.org", "bob@x.org"),
+    ):
+        assert [(row.email, row.unused) for row in rows_of(content)] == [("ann@x.org", unused)], content
+    for content in ("a@x.org," * 101, "Ann;" + "a@x.org " * 60):
+        with translation.override("en"), pytest.raises(ValidationError, match="Row 1 is too long"):
+            rows_of(content)
+
+
+def test_an_unclosed_quote_ends_with_its_line() -> None:
+    for note in ("", '"new" member', '"two\nlines"', '"new'):
+        content = f'이름,이메일,비고\n김민지,minji@example.org,"총무\n박준,jun@example.org,{note}\n이하나,,'
+        assert people_of(content) == [MINJI, JUN, ("이하나", "")], note
+
+
+def test_a_name_in_two_columns_needs_no_headings() -> None:
+    assert people_of("Ann,Smith,a@x.org\nBo,van Dam,b@x.org") == [("Ann Smith", "a@x.org"), ("Bo van Dam", "b@x.org")]
+    assert people_of("김,민지,minji@example.org\n박,준,jun@example.org") == [MINJI, JUN]
+    assert [name for name, _ in people_of("김,민지,a@x.org\n김,준,b@x.org\n김,하나,c@x.org")] == ["김민지", "김준", "김하나"]
+    assert people_of("여,김민지,총무,minji@example.org\n여,박준,회장,jun@example.org\n여,,,")[:2] == [MINJI, JUN]
+    assert people_of("Ann Smith,Leeds,a@x.org\nBo Lee,York,b@x.org") == [("Ann Smith", "a@x.org"), ("Bo Lee", "b@x.org")]
+    assert people_of("Ann,Member,a@x.org\nBo,Member,b@x.org") == [("Ann", "a@x.org"), ("Bo", "b@x.org")]
+
+
+def test_an_exact_heading_wins() -> None:
+    for content in (
+        "Name,Parent email,Email\n김민지,other@x.org,minji@example.org",
+        "Name (parent),Email (parent),Name,Email\nOther,other@x.org,김민지,minji@example.org",
+        "이름,이메일 수신동의,추천인 이메일,이메일\n김민지,예,other@x.org,minji@example.org",
+        "Name,Email,Contact name\n김민지,minji@example.org,Other",
+        "Contact name,Contact email\n김민지,minji@example.org",
+    ):
+        assert people_of(content) == [MINJI], content
+    (row,) = rows_of("Name,Parent email,Email\nAnn,other@x.org,")
+    assert not row.email and "other@x.org" in row.name and row.problem
+
+
+def test_each_table_has_its_own_headings() -> None:
+    later = "\nFormer members\nFirst name,Last name,Email\nBo,Lee,bo@x.org"
+    for first in ("Name,Email", "Name,Contact email", "Name,Where", "Ask chair@x.org\n닉네임,이메일"):
+        assert people_of(f"{first}\n김민지,minji@example.org{later}") == [MINJI, ("Bo Lee", "bo@x.org")], first
+    assert people_of("이름,등급,이메일\n이하나,회원,메일 없음\n박준,회원,jun@example.org") == [JUN]  # A role is no heading.
+
+
 @pytest.mark.full
 def test_workbooks() -> None:
     members = [["명단"], [], [None, "이름", "이메일", "전화"], [None, *MINJI, 1012345678]]

@@ -6,6 +6,8 @@ import re
 import warnings
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import partial
+from itertools import chain, islice
 from zipfile import ZIP_DEFLATED, ZipFile
 
 from django.core.exceptions import ValidationError
@@ -30,6 +32,10 @@ def read(content: bytes | None) -> dict[str, dict[int, list[str]]]:
             if count > ROWS_MAX:
                 raise ValidationError(TOO_LARGE)
             found.setdefault(title, {})[number] = [str(cell or "")[:CELL_MAX] for cell in row[:COLUMNS_MAX]]
+            if str(row).count("@") > str(found[title][number]).count("@"):  # An address was cut off.
+                raise ValidationError(
+                    _("Row %(number)d is too long. Shorten it, or give each person a row.") % {"number": number}
+                )
     except Exception as error:  # noqa: BLE001 - openpyxl has no exception class for a damaged file
         raise (error if isinstance(error, ValidationError) else ValidationError(UNREADABLE)) from None
     return found
@@ -66,4 +72,12 @@ def _table(text: str) -> Iterable[Sequence[object]]:
     declared = re.match(r'"?sep=(.)[^\r\n]*\r?\n?', text, re.IGNORECASE)  # Excel hides this line, so it has no number.
     lines = re.sub('"[^"]*"|mailto:', "", text[:SAMPLE_MAX]).splitlines()
     separator = declared[1] if declared else max(SEPARATORS, key=lambda mark: sum(mark in line for line in lines))
-    return csv.reader(io.StringIO(text[declared.end() if declared else 0 :], None), delimiter=separator, skipinitialspace=True)
+    source = io.StringIO(text[declared.end() if declared else 0 :], None)
+    parse = partial(csv.reader, delimiter=separator, skipinitialspace=True)
+    for line in source:
+        next_line_at = source.tell()
+        try:
+            yield next(parse(chain([line], islice(source, CELL_MAX)), strict=True))
+        except csv.Error:  # A quote that is not closed properly ends with its line, so that it swallows no other rows.
+            source.seek(next_line_at)
+            yield next(parse([line]))
