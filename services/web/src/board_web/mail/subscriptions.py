@@ -143,7 +143,7 @@ def skip_restored_mail() -> None:
     tables = connection.introspection.table_names()
     if MailServer._meta.db_table in tables:
         MailServer.objects.update(place="")  # A server is used only by the deployment that its `place` names.
-    if MigrationRecorder.Migration.objects.filter(name__endswith="_personal_invitations").exists():
+    if MigrationRecorder.Migration.objects.filter(name="0012_invitation_retries").exists():
         Invitation.objects.filter(delivery__in=(Delivery.WAITING, Delivery.SENDING)).update(delivery=Delivery.FAILED, due_at=None)
     if ApprovalMail._meta.db_table in tables:
         ApprovalMail.objects.update(due_at=None)  # A row without `due_at` counts as finished.
