@@ -12,6 +12,7 @@ from board_web.accounts.models import User
 from board_web.accounts.services import account_create
 from board_web.importing import archives
 from board_web.pictures.models import Picture
+from board_web.site.models import ONLY_ID, Site
 from board_web.ui import people
 from django.core.management import call_command
 from django.core.management.base import CommandError
@@ -108,6 +109,35 @@ def test_json_lines_keep_their_order_and_files_and_every_loss_is_named(run: Impo
     assert int(long["id"]) < int(reply["id"]) and reply["content"] == r"\*\*"
     expected = "line 4: not", "line 5: not", "line 6: not", "line 7: not", "line 8: not", "'tag'", "../x", "song.mp3", "is cut"
     assert [part for part, problem in zip(expected, run.problems, strict=True) if part not in problem] == []
+
+
+@pytest.mark.parametrize(
+    ("line", "count"),
+    [
+        ("From Seoul Station on Sat 12 May 8:30, as usual.\nCost: 5000", 1),
+        ("From Seoul Station on Sat 12 May 2018 8:30, as usual.\nCost: 5000", 1),
+        ("From Seoul Station on Sat 12 May 2018 8:30\nby bus", 1),
+        ("From 123@xxx Mon Jan 01 00:00:00 +0000 2020\r\nX-GM-THRID: 1", 2),
+        ("From - Wed Jan  1 00:00:00 2020", 2),
+        ("From kim Wed Jan  1 00:00 MET DST 2020\nDate: 1 Jan 2020 00:00 +0200", 2),
+        ("From kim@example.org Wed, 01 Jan 2020 00:00:00 +0900 (KST)\nSubject: Bus", 2),
+    ],
+)
+def test_only_a_separator_splits_mails(line: str, count: int) -> None:
+    file, problems = io.BufferedReader(io.BytesIO(mail("a", 1, "Hike", text=f"{line}\n\nend"))), list[str]()
+    assert (len(list(archives.read(Path("a"), file, problems.append))), problems) == (count, [])
+
+
+def test_date_without_an_offset_is_in_the_stored_zone(run: Importer, settings: Any) -> None:
+    settings.TIME_ZONE = "Asia/Seoul"  # The fixture undoes every later change too.
+    Site.objects.update_or_create(id=ONLY_ID, defaults={"zone": "America/Los_Angeles"})
+    assert run(lines({"id": 1, "date": "2020-01-02T03:04:05"}))[0][0]["created_at"] == "2020-01-02T03:04:05-08:00"
+
+
+def test_translated_address_is_neither_a_name_nor_in_a_text(run: Importer) -> None:
+    posts, _ = run(mail("a", 1, "Hike", text="kim en example.org", sender="kim en example.org (kim en example.org)"))
+    people.add_names(posts)
+    assert (posts[0]["writer"], posts[0]["content"]) == ("ki…", "…@…")
 
 
 def test_damaged_and_foreign_files_are_named(run: Importer) -> None:

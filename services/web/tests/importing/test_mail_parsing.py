@@ -3,11 +3,14 @@
 import base64
 import html
 import re
+import tracemalloc
 
 import pytest
 from board_web.importing import mail
 from board_web.importing.message import Message, markdown_of, without_addresses
 from board_web.markup import markdown
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 SEPARATOR = b"From kim at example.org  Tue Jul 10 11:29:44 2012\n"
 KOREAN = "똠방각하 모임 안내"  # EUC-KR lacks the first syllable, which CP949 has.
@@ -50,6 +53,21 @@ def test_encoded_words_may_split_a_character_or_be_damaged() -> None:
         ("From: \"'Jane' via Hikers\" <hikers@googlegroups.com>\nX-Original-From: Jane <j@example.org>", "Jane", "j@example.org"),
         ("From: Jane via Hikers <l@example.org>\nCc: Bob <b@example.org>, Jane <j@example.org>", "Jane", "j@example.org"),
         ("From: Jane via Hikers <l@example.org>\nReply-To: Hikers <l@example.org>", "Jane", ""),
+        ("From: Jane via Hikers <l@example.org>\nReply-To: bob@example.org", "Jane", ""),
+        ("From: jane--- via Hikers <l@example.org>\nReply-To: jane@example.com", "jane---", "jane@example.com"),
+        ("From: Jane via Hikers <l@example.org>\nReply-To: l@example.org, Jane <j@example.com>", "Jane", "j@example.com"),
+        ('From: "Doe, J via Hikers" <l@example.org>\nCc: "Doe, J" <j@example.com>, b@example.org', "Doe, J", "j@example.com"),
+        ("From: Jane via Hikers <l(a)example.org>\nCc: B <b(a)example.org>, Jane <j(a)example.com>", "Jane", "j@example.com"),
+        ("From: Kim <kim(a)example.org>", "Kim", "kim@example.org"),
+        ("From: kim(a)example.org (Kim)", "Kim", "kim@example.org"),
+        *((f"From: kim.lee {word} example.org (Kim)", "Kim", "kim.lee@example.org") for word in ("en", "à", "＠", "на")),
+        ("From: Jan van St.John <jan@example.org>", "Jan van St.John", "jan@example.org"),
+        ("From: Jane <jane@müller.de>", "Jane", "jane@müller.de"),
+        ("From: иван@пример.рф", "", "иван@пример.рф"),
+        ('From: "Kim <old@example.com>" <kim@example.org>', "Kim", "kim@example.org"),
+        ('From: "tom sue"@example.org', "", '"tom sue"@example.org'),
+        *((f"From: tom{mark}sue@example.org", "", f"tom{mark}sue@example.org") for mark in "&!#$*/?^`{|}~"),
+        ("From: tom&sue at example.org (Tom)", "Tom", "tom&sue@example.org"),
     ],
 )
 def test_sender(headers: str, name: str, address: str) -> None:
@@ -88,11 +106,56 @@ def test_first_alternative_is_the_text_and_the_second_has_the_picture() -> None:
         ("X <x at\n> example.org> wrote", "X <…@…> wrote"),
         ("메일은kim@example.com으로", "메일은…@…으로"),
         ("kim at example.org, kim (at) example.com, /kim%40example.org", "…@…, …@…, /…@…"),
+        ("Mail me at kim.lee@example.org or me at kim.lee at example.org", "Mail me at …@… or me at …@…"),
+        ("kim(a)example.org, jane@müller.de, иван@пример.рф, tom&sue@example.org", "…@…, …@…, …@…, …@…"),
+        ("kim en example.org, *kim chez example.org*, <x bei example.org>", "…@…, *…@…*, <…@…>"),
+        ("**a@example.org**, a@example.org+b@example.org", "**…@…**, …@…"),
+        ("send an email to hikers+unsubscribe@googlegroups.com.", "send an email to …@…."),
+        (
+            "https://groups.google.com/d/msgid/hikers/CA%2Bb%3D_c%40mail.gmail.com?a",
+            "https://groups.google.com/d/msgid/hikers/…@…?a",
+        ),
+        ("/u/kim%2540example.org/x /kim--at--example.org", "/u/…@…/x /…@…"),
+        *((text, text) for text in ("https://example.org/@kim.lee", "if (i <n && a.size)", "(a) example.org")),
         ("look at example.org, @kim, 3@5", "look at example.org, @kim, 3@5"),
     ],
 )
 def test_addresses_are_removed(typed: str, shown: str) -> None:
-    assert without_addresses(typed, {"kim@example.org"}.__contains__) == shown
+    assert without_addresses(typed, {"kim@example.org", "kim.lee@example.org"}.__contains__) == shown
+
+
+AROUND = st.lists(st.sampled_from([*" \n<>@./-+%&*\"'(가é1", " at ", "me", "a.bc", "a@b.cd", "%40", "x" * 300]), max_size=6).map(
+    "".join
+)
+
+
+@pytest.mark.full
+@settings(max_examples=300, deadline=None)
+@given(AROUND, st.sampled_from(["kim.lee@example.org", "tom&sue@müller.de", "k@a.bc", "иван@пример.рф", "김@한글.kr"]), AROUND)
+def test_no_address_survives_in_any_surroundings(before: str, address: str, after: str) -> None:
+    assert address not in without_addresses(before + address + after, lambda _: False)
+
+
+@pytest.mark.parametrize("headers", ["In-Reply-To: b@x.org\nReferences: a@x.org", "References: a@x.org b@x.org"])
+def test_ids_need_no_brackets(headers: str) -> None:
+    assert parse(headers).references == ["b@x.org", "a@x.org"]
+
+
+def test_forwarded_mail_is_quoted_under_its_senders_name() -> None:
+    body = b"--A\n\nSee this\n--A\nContent-Type: message/rfc822\n\nFrom: Jun <j@example.org>\nSubject: Bus\n\none\n\ntwo\n--A--"
+    assert parse("Content-Type: multipart/mixed; boundary=A", body).text == "See this\n\nJun:\n> Bus\n> one\n> \n> two"
+
+
+@pytest.mark.full
+def test_parsing_takes_about_three_times_a_mails_size() -> None:
+    data = bytes(range(256)) * 8000
+    raw = SEPARATOR + b"Content-Type: application/pdf\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(data)
+    tracemalloc.start()
+    try:
+        message, peak = mail.parse(raw), tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert (message.files, message.problems) == ([("application.pdf", data)], []) and peak < 3.5 * len(raw)
 
 
 @pytest.mark.parametrize(

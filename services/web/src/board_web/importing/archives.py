@@ -15,7 +15,7 @@ from servicekit.outbox.publishing import now
 from board_web.importing import mail
 from board_web.importing.message import Message
 
-BYTES_MAX = 40_000_000  # Of one message with its files. Parsing a mail takes several times that much memory.
+BYTES_MAX = 40_000_000  # Of one message with its files. Parsing a mail takes four times that much memory.
 
 
 class LineInput(serializers.Serializer[Any]):
@@ -37,8 +37,8 @@ def read(path: Path, file: BufferedReader, complain: Callable[[str], object]) ->
             try:
                 if len(raw) > BYTES_MAX:
                     raise ValueError(f"it has more than {BYTES_MAX // 10**6} MB")
-                if raw.strip():
-                    yield place, _parse_line(raw, path.parent.resolve()) if is_json else mail.parse(bytes(raw))
+                if raw and not raw.isspace():
+                    yield place, _parse_line(raw, path.parent.resolve()) if is_json else mail.parse(raw)
             except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError) as error:
                 complain(f"{place}: not imported: {error}")
             raw, first_line = bytearray(), number

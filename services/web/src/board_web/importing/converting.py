@@ -56,7 +56,8 @@ class Converter:
     def _author(self, message: Message) -> int:
         key = digest(message.address or ("name", message.name))
         if (author_id := Author.objects.filter(key=key).values_list("pk", flat=True).first()) is None:
-            name = " ".join(without_addresses(message.name, bool).replace("…@…", "").split()) or f"{message.address[:2]}…"
+            name = without_addresses(message.name, lambda address: address == message.address or " at " in message.name)
+            name = " ".join(name.replace("…@…", "").split()) or f"{message.address[:2]}…"
             with unit_of_work():
                 author_id = self._free_id(User._base_manager, "id", first_imported_id(message.time))
                 user = User.objects.create(id=author_id, name="-", folded_name=f"#{author_id}", password="!", created_at=now())  # noqa: S106 - unusable

@@ -3,17 +3,20 @@
 import re
 from contextlib import suppress
 from datetime import UTC, datetime
-from email import errors, header, message_from_bytes, policy, utils
+from email import errors, header, parser, policy, utils
 from typing import Any
 
 import nh3
 from servicekit.outbox.publishing import now
 
-from board_web.importing.message import ADDRESS, Message, address_of
+from board_web.importing.message import AT, ATEXT, HOST, Message, address_of
 from board_web.markup import plain_text
 
-# Pipermail does not escape "From " in a text, so only a line with a time separates two mails.
-SEPARATOR = re.compile(rb"From \S.{0,300}? ((?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? [\w ]{3,12} \d\d?:\d\d.{0,30}?)\s*$")
+# Pipermail does not escape "From " in a text, so a separator needs a time with a year, as in asctime or RFC 5322.
+_TIME = rb"\d\d?:[\d:]{2,5}[A-Z\d +-]{0,16} \d{4}\b|\d{4} \d\d?:\d\d:\d\d"
+SEPARATOR = re.compile(rb"From \S.{0,300}? ((?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? [\w ]{3,12} (?:%b)[^,]{0,40}?)\s*$" % _TIME)
+_JOINT = rf"(?:{AT}| at | [^\sA-Z]{{1,20}} (?=[^\s@)]+(?:$|>| \()))"  # Pipermail translates " at ".
+_SENDER = re.compile(rf'(?P<marked><|(?i:mailto:))?(?<![\w{ATEXT}])(?P<local>[\w{ATEXT}]+|"[^"]+"(?=@)){_JOINT}{HOST}')
 HEADER_MAX, HTML_MAX, REFERENCES_MAX = 10_000, 1_000_000, 20
 # Mail programs name a charset and use its superset. Latin-1 is also their default for anything, so it counts as no name.
 SUPERSETS = {"ks_c_5601-1987": "cp949", "euc-kr": "cp949", "gb2312": "gb18030", "shift_jis": "cp932", "iso-8859-1": ""}
@@ -48,18 +51,23 @@ def _decode_header(value: str, charset: str | None) -> str:
     return _ENCODED_WORDS.sub(decode_words, decode(value.encode(errors="surrogateescape"), charset))
 
 
-def parse(raw: bytes) -> Message:
+def parse(raw: bytes | bytearray) -> Message:
     """Parse a mail with its separator line. Raises ValueError if it has no date."""
-    separator, _, rest = raw.partition(b"\n")
-    mail = message_from_bytes(re.sub(rb"(?m)^>(>*From )", rb"\1", rest), policy=_RawHeaders())
+    separator, feed = raw[: raw.find(b"\n") + 1 or None], parser.BytesFeedParser(policy=_RawHeaders())
+    for lines in re.compile(rb"(?s).{1,65536}[^\n]*\n?").finditer(raw, len(separator)):  # In pieces, to avoid whole copies.
+        feed.feed(re.sub(rb"(?m)^>(>*From )", rb"\1", lines[0]))
+    mail = feed.close()
     charset = next(filter(None, mail.get_charsets()), None)
     name, address = _person(mail.get("From", ""), charset)
     if " via " in name:  # The list has put its own address there (DMARC), and the author's into one of these headers.
         name = name.rpartition(" via ")[0].strip("'\" ")
         originals = [_person(mail.get(key, ""), charset) for key in ("X-Original-From", "X-Original-Sender", "X-MailFrom")]
-        others = [_person(value, charset) for key in ("Reply-To", "Cc") for value in mail.get(key, "").split(">,")]
-        address = next((found for _, found in originals + [other for other in others if other[0] == name] if found), "")
-    references = re.findall("<([^<>]+)>", f"{mail.get('References', '')} {mail.get('In-Reply-To', '').partition('>')[0]}>")
+        copies = [pair for key in ("Reply-To", "Cc") for pair in utils.getaddresses([mail.get(key, "").replace("(a)", "@")])]
+        others = [_person(f"{shown} <{found}>", charset) for shown, found in copies if found.lower() != address]
+        originals += [other for other in others if name.removesuffix("---") in (other[0], other[1].partition("@")[0])]
+        address = next((found for _, found in originals if found), "")
+    ancestors = f"{mail.get('References', '')} {mail.get('In-Reply-To', '').partition('>')[0]}"
+    references = re.findall(r"(?<=<)[^<>]+|[^\s<>]+@[^\s<>,]+", ancestors)  # HyperKitty writes no <>.
     time = _time(mail.get("Date", ""), *(found.decode("latin-1") for found in SEPARATOR.findall(separator)))
     own_id, subject = mail.get("Message-ID", "").partition(">")[0].strip("< "), _decode_header(mail.get("Subject", ""), charset)
     message = Message(own_id, references[::-1][:REFERENCES_MAX], time, name, address, subject, "", [], [])
@@ -70,8 +78,9 @@ def parse(raw: bytes) -> Message:
 def _person(value: str, charset: str | None) -> tuple[str, str]:
     """Return the name and the address in `Name <address>`, or in pipermail's `name at example.org (Name)`."""
     value = _decode_header(value, charset)
-    found = max(ADDRESS.finditer(value), key=lambda found: bool(found["marked"]), default=None)
-    name = re.sub(r"<[^<>]*>?|[>\\]", "", ADDRESS.sub("", value)).strip()
+    if not (found := _SENDER.fullmatch(utils.parseaddr(value)[1])) or found[0] not in value:  # It is not as in RFC 5322.
+        found = max(_SENDER.finditer(value), key=lambda found: bool(found["marked"]), default=None)
+    name = re.sub(r"<[^<>]*>?|[>\\]", "", _SENDER.sub("", value)).strip()
     return (name[1:-1] if name.startswith("(") and name.endswith(")") else name).strip("'\" "), address_of(found)
 
 
@@ -86,12 +95,17 @@ def _time(*candidates: str) -> datetime:
 
 def _read(part: Any, message: Message, *, wants_text: bool = True) -> str:
     """Return the text of a MIME part, and add its files and problems to the message."""
-    if isinstance(children := part.get_payload(), list):
+    if part.get_content_type() == "message/rfc822" and wants_text:  # A forwarded mail has another author.
+        name, subject = _person((mail := part.get_payload(0)).get("From", ""), None)[0], mail.get("Subject", "")
+        return "\n> ".join([f"{name or '…'}:", _decode_header(subject, None), *_read(mail, message).splitlines()])
+    if isinstance(payload := part.get_payload(), list):
         texts: list[str] = []
-        for child in children:  # Of alternatives the first with a text counts, but a later one may have the pictures.
+        for child in payload:  # Of alternatives the first with a text counts, but a later one may have the pictures.
             is_repetition = part.get_content_subtype() == "alternative" and any(texts)
             texts.append(_read(child, message, wants_text=wants_text and not is_repetition).strip("\n"))
         return "\n\n".join(filter(None, texts))
+    if part.get("Content-Transfer-Encoding", "").lower() == "base64" and payload.isascii():
+        part.set_payload(payload := payload.translate({10: None, 13: None}))  # Decoding would make an object of each line.
     data, kind, charset = part.get_payload(decode=True), part.get_content_type(), part.get_content_charset()
     if part.defects:
         message.problems.append(f"a part is damaged ({type(part.defects[0]).__name__})")

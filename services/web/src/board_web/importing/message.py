@@ -9,11 +9,20 @@ from board_rules.masks import mask, unmask
 
 from board_web.markup.picture_addresses import unescaped
 
-_LOCAL = "A-Za-zÀ-ž0-9._%+'=-"
-# Pipermail writes " at ", also at the end of a line, and URLs have %40. The lookbehind keeps the search linear.
-ADDRESS = re.compile(
-    rf"(?P<marked><|(?i:mailto:))?(?<![{_LOCAL}])(?P<local>[{_LOCAL}]{{1,200}})"
-    r"(?:[@＠]|%40| ?[(\[]at[)\]] ?|(?P<word>[\s>]{1,9}at[\s>]{1,9}))(?P<host>(?:[A-Za-z0-9-]{1,63}\.){1,8}[A-Za-z]{2,24})"
+_LATIN, _MARKUP = "A-Za-zÀ-ž0-9", "*?`{|}~"
+_PLAIN = rf"{_LATIN}.!#$%&'+=^_\-"  # In a text, "/" and markup are taken for what precedes an address.
+ATEXT = f"{_PLAIN}{_MARKUP}/"  # RFC 5322, with dots and accents.
+AT = r"(?:\\?@|＠|%(?:25)*40|&#64;|\(a\)|--at--| ?[(\[]at[)\]] ?)"  # Also as URLs, HyperKitty and Mailman write it.
+# Latin names are tried first, because Korean puts no space between an address and the next word.
+HOST = r"(?P<host>(?:[A-Za-zÀ-ž0-9-]{1,63}+\.){1,8}(?:xn--[\w-]+|[A-Za-z]{2,24})|(?:[\w-]{1,63}+\.){1,8}[^\W\d_]{2,24})"
+# A match has all addresses that touch each other. The lookbehind keeps the search linear.
+_ADDRESSES = re.compile(
+    rf'(?:(?<![{_PLAIN}])[{_PLAIN}]|(?:"[^"\n]{{1,64}}+"|[^\W{_PLAIN}]{{1,64}}+)(?=@))(?:[{_PLAIN}]*?[{_MARKUP}]{{0,3}}{AT}{HOST})+'
+)
+# Pipermail writes " at " in the list's language. Matches may overlap, as in "me at kim.lee at example.org".
+_SPELLED = re.compile(
+    rf"(?P<marked><|(?i:mailto:))?(?<![{_LATIN}])"
+    rf"(?=(?P<local>[{ATEXT}]{{1,64}}+)[\s>]{{1,9}}+(?P<word>[^\s>]{{1,20}}+)[\s>]{{1,9}}+{HOST}(?P<closed>[>\]])?)"
 )
 _CONTROLS = re.compile("[\x00-\x08\x0e-\x1f\ud800-\udfff]")
 _LINE = re.compile(r"(?P<quotes>(?:>(?![^\s>]<) ?)*)(?P<indent>\s*)(?P<rest>.*)")  # >_< is no quotation.
@@ -37,12 +46,13 @@ class Message:
 
 def without_addresses(text: str, is_author: Callable[[str], bool]) -> str:
     """Replace addresses by "…@…". "look at example.org" stays, unless it is in <> or an author has that address."""
-
-    def replace(found: re.Match[str]) -> str:
-        is_prose = found["word"] and not found["marked"] and not is_author(address_of(found))
-        return found[0] if is_prose else f"{found['marked'] or ''}…@…"
-
-    return ADDRESS.sub(replace, _CONTROLS.sub("", text))
+    text, kept, end = _ADDRESSES.sub("…@…", _CONTROLS.sub("", text)), [], 0
+    for found in _SPELLED.finditer(text):
+        is_marked = found["marked"] and (found["word"] == "at" or found["closed"])
+        if found.end() >= end and (is_marked or is_author(address_of(found))):
+            kept.append(text[end : found.end()])
+            end = found.end("host")
+    return "…@…".join([*kept, text[end:]])
 
 
 def address_of(found: re.Match[str] | None) -> str:

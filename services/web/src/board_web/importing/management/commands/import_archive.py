@@ -16,6 +16,7 @@ from board_web.importing.converting import Converter
 from board_web.importing.models import Author, Entry
 from board_web.mail.models import Subscription
 from board_web.pictures.models import Picture
+from board_web.site.current import current
 
 BATCH = 25  # Messages in one transaction, for which the pages' writes wait.
 OUTPUTS = "article", "comment", "problems"
@@ -31,6 +32,7 @@ class Command(BaseCommand):
 
     @translation.override("en")
     def handle(self, work: Path, board_id: str, files: list[Path], **options: Any) -> None:
+        current.load()  # Dates without an offset are in the stored time zone.
         with unit_of_work():
             Entry.objects.filter(state="sending").update(state="interrupted" if files else "done")
             if not files:
