@@ -5,9 +5,11 @@ from typing import Any
 
 import pytest
 from board_web.accounts.models import User
+from board_web.importing.models import Author, digest
 from board_web.mail.models import Subscription
 from mail_club import Club, club
 from page_visitor import PASSWORD, Visitor
+from servicekit.outbox.publishing import now
 
 __all__ = ["club"]
 pytestmark = pytest.mark.full
@@ -49,6 +51,17 @@ def test_who_declines_at_sign_up_gets_no_mail_and_no_question(club: Club) -> Non
         visitor = Visitor("en")
         assert visitor.post("/signup", name=name, password=PASSWORD, email=address, frequency="never").status == 303
         assert club.new_mail() == [] and "No, thanks" not in visitor.get("/").text
+
+
+def test_who_wants_no_mail_can_still_ask_for_a_link_and_gets_their_imported_posts(club: Club) -> None:
+    assert "imported posts" not in club.member.get("/settings/mail").text
+    stand_in = User.objects.create(id=1, name="-", folded_name="#1", created_at=now())
+    Author.objects.create(user=stand_in, key=digest(User.objects.get(id=club.member.id).email), name="Kim")
+    assert "imported posts" in club.member.get("/settings/mail").text
+    club.member.post("/settings/mail?home", "/settings/mail", frequency="never", language="en")
+    assert club.new_mail() == []
+    club.subscribe("never")
+    assert Author.objects.get().member_id == int(club.member.id) and not Subscription.objects.get().is_active
 
 
 def test_members_without_an_address_are_asked_once_mail_works_until_they_answer(club: Club, join: Any, settings: Any) -> None:

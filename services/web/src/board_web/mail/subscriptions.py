@@ -61,9 +61,11 @@ def choose(user: User, *, frequency: str, language: str = "", is_limited: bool |
     return subscription
 
 
-def ask_to_confirm(subscription: Subscription) -> bool:
+def ask_to_confirm(subscription: Subscription, *, is_requested: bool = False) -> bool:
     """Enqueue a confirmation mail if one is needed, and return whether it was. Raises limits.TooMany at the rate limit."""
-    is_needed = subscription.frequency != Frequency.NEVER and subscription.user.email and not subscription.is_confirmed
+    is_needed = (
+        (is_requested or subscription.frequency != Frequency.NEVER) and subscription.user.email and not subscription.is_confirmed
+    )
     if not is_needed or smtp.load() is None:  # It is None if no mail server is set up.
         return False
     limits.count_mail(subscription.user)
@@ -100,7 +102,7 @@ def _send_confirmation(request: ConfirmationMail) -> None:
         with translation.override(request.subscription.language), mailer.Mailer() as server:
             link = deployment.absolute(None, reverse("personal:confirm", query={"key": _signer(user).sign(str(user.id))}))
             paragraphs = [
-                _("Open this link within 24 hours to get the notifications of %(name)s at this address.") % {"name": user.name},
+                _("Open this link within 24 hours to confirm this address for the account %(name)s.") % {"name": user.name},
                 link,
                 _("If that is not your account, ignore this message."),
             ]

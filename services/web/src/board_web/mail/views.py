@@ -40,13 +40,15 @@ def choose(request: HttpRequest, user: User) -> HttpResponse:
     current = subscriptions.subscription_of(user) or Subscription(frequency=Frequency.NEVER, language=get_language())
     form = SubscriptionForm(request.POST or None, initial=vars(current))
     if form.is_valid():
-        try:
-            is_sent = subscriptions.ask_to_confirm(subscriptions.choose(user, **form.cleaned_data))
+        try:  # "No, thanks" on the home page asks for no link.
+            subscription = subscriptions.choose(user, **form.cleaned_data)
+            is_sent = subscriptions.ask_to_confirm(subscription, is_requested="home" not in request.GET)
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
             return see_other("/" if "home" in request.GET else f"{request.path}?{'sent' if is_sent else 'saved'}=1")
-    return form_page(request, "mail/mail.html", form, is_confirmed=current.is_confirmed)
+    has_imports = User._base_manager.filter(author__isnull=False).exists()  # Of any address, since anybody can enter any.
+    return form_page(request, "mail/mail.html", form, is_confirmed=current.is_confirmed, has_imports=has_imports)
 
 
 @never_cache
