@@ -71,6 +71,7 @@ class ArticlesView(APIView):
 
 class LikesView(APIView):
     permission_classes = (IsAuthenticated,)
+    of_polls = False
 
     @extend_schema(operation_id="writers_likes_list", parameters=[ArticlePageQuery], responses=LikeListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
@@ -82,13 +83,14 @@ class LikesView(APIView):
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
-        """Remove a batch of a person's likes. For that person and staff."""
-        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
+        """Remove a batch of a person's likes, or of their votes, also from closed polls. For that person and staff."""
+        query = query_of(request, ReasonInput)
+        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), of_polls=self.of_polls, **query)
         return Response({"removed": removed, "remaining": remaining})
 
 
-class VotesView(APIView):
-    permission_classes = (IsAuthenticated,)
+class VotesView(LikesView):
+    of_polls = True
 
     @extend_schema(operation_id="writers_votes_list", parameters=[ArticlePageQuery], responses=VoteListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
@@ -98,9 +100,3 @@ class VotesView(APIView):
         votes = Vote.objects.filter(user_id=writer_id, article_id__lt=query["cursor"] or ID_MAX).order_by("-article_id")
         size = query["page_size"]
         return Response(VoteListOutput(listed(*page(list(votes[: size + 1]), size, lambda vote: str(vote.article_id)))).data)
-
-    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
-    def delete(self, request: Request, writer_id: int) -> Response:
-        """Remove a batch of a person's votes, also from closed polls. For that person and staff."""
-        counts = writers.likes_remove(writer_id=writer_id, by=caller_of(request), of_polls=True, **query_of(request, ReasonInput))
-        return Response({"removed": counts[0], "remaining": counts[1]})

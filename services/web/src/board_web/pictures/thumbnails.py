@@ -81,8 +81,12 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
 
 def crop(converted: bytes, *, whole: bool = False, for_mail: bool = False) -> bytes:
     """Crop a re-encoded picture to a square, or with `whole` only scale it. Raises OSError or SubprocessError on failure."""
-    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *["--whole"] * whole, *["--mail"] * for_mail]
-    return subprocess.check_output(command, input=converted, env=converting.environment(), timeout=CROP_SECONDS)
+    return _run("board_web.pictures.portrait", converted, *["--whole"] * whole, *["--mail"] * for_mail)
+
+
+def _run(module: str, picture: bytes, *arguments: str) -> bytes:
+    command = [sys.executable, "-P", "-m", module, *arguments]
+    return subprocess.check_output(command, input=picture, env=converting.environment(), timeout=CROP_SECONDS)
 
 
 @lru_cache(6)  # Three sizes, of the present logo and the one before.
@@ -91,7 +95,6 @@ def app_icon(logo: bytes, side: int, colour: str) -> bytes:
     if not converting.decoder_lock.acquire(timeout=5 * WAIT_SECONDS):  # A phone asks for several sizes at once.
         raise Unavailable("another picture is being converted")
     try:
-        command = [sys.executable, "-P", "-m", "board_web.pictures.app_icon", str(side), "" if logo else colour]
-        return subprocess.check_output(command, input=logo, env=converting.environment(), timeout=CROP_SECONDS)
+        return _run("board_web.pictures.app_icon", logo, str(side), "" if logo else colour)
     finally:
         converting.decoder_lock.release()
