@@ -63,10 +63,8 @@ def choose(user: User, *, frequency: str, language: str = "", is_limited: bool |
 
 def ask_to_confirm(subscription: Subscription, *, is_requested: bool = False) -> bool:
     """Enqueue a confirmation mail if one is needed, and return whether it was. Raises limits.TooMany at the rate limit."""
-    is_needed = (
-        (is_requested or subscription.frequency != Frequency.NEVER) and subscription.user.email and not subscription.is_confirmed
-    )
-    if not is_needed or smtp.load() is None:  # It is None if no mail server is set up.
+    is_wanted = is_requested or subscription.frequency != Frequency.NEVER
+    if not is_wanted or subscription.is_confirmed or not subscription.user.email or smtp.load() is None:
         return False
     limits.count_mail(subscription.user)
     with unit_of_work():
