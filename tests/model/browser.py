@@ -9,6 +9,7 @@ from http.client import HTTPConnection, HTTPException
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+from urllib3 import encode_multipart_formdata
 from waiting import TIMEOUT_SECONDS
 
 # Shorter than the services keep an idle connection, or a request could be sent into one that is closing.
@@ -31,7 +32,8 @@ class Response:
 
     @property
     def is_refusal(self) -> bool:
-        return self.status >= 400 or self.location.startswith("/login")
+        """A refused vote leads back to its poll, with the reason in the query."""
+        return self.status >= 400 or self.location.startswith("/login") or "?vote=" in self.location
 
     def hidden_fields(self) -> dict[str, str]:
         inputs = [dict(re.findall(r'(\w+)="([^"]*)"', tag)) for tag in re.findall(r"<input\b[^>]*>", self.text)]
@@ -110,11 +112,19 @@ class Browser:
         content = None if body is None else json.dumps(body).encode()
         return self.request(service, method, f"/v1/{path}", content, Content_Type="application/json", **headers)
 
-    def submit(self, path: str, **fields: str) -> Response:
-        """Send a form. If the page holds the text back with a warning, send it again."""
+    def _csrf_field(self) -> dict[str, str]:
         if not any("csrf" in name for name in self.cookies):
             self.read("web", "/login")
-        fields["csrfmiddlewaretoken"] = next(value for name, value in self.cookies.items() if "csrf" in name)
+        return {"csrfmiddlewaretoken": next(value for name, value in self.cookies.items() if "csrf" in name)}
+
+    def upload(self, path: str, **fields: str | tuple[str, bytes]) -> Response:
+        """Send a form with files, each of which is a name and its content."""
+        body, content_type = encode_multipart_formdata(fields | self._csrf_field())
+        return self.request("web", "POST", path, body, Content_Type=content_type)
+
+    def submit(self, path: str, **fields: str) -> Response:
+        """Send a form. If the page holds the text back with a warning, send it again."""
+        fields |= self._csrf_field()
         response = self.request("web", "POST", path, urlencode(fields).encode(), Content_Type="application/x-www-form-urlencoded")
         if response.status == 422 and "warned" not in fields and (warned := response.hidden_fields().get("warned")):
             return self.submit(path, **fields, warned=warned)

@@ -4,6 +4,7 @@ Every text contains a marker, a word that occurs nowhere else, so a leak is a ma
 it.
 """
 
+import csv
 import email
 import email.policy
 import re
@@ -16,9 +17,9 @@ from typing import Any
 from urllib.parse import quote
 
 from mail_server import text_of
-from model import routes
+from model import facts, routes
 from model.browser import Browser, Response
-from model.club import MARKER, Club, Person, Post, kind_of
+from model.club import MARKER, Club, Person, kind_of
 from model.notifications import DECISION, NOTICE, TEXT, Key, Notifications
 from model.routes import Visit
 
@@ -27,7 +28,8 @@ GRACE_SECONDS = 10.0
 # After the events have arrived, only a cache or a missed timeout can delay the right response.
 PATIENCE_SECONDS = 40.0
 RETRY_SECONDS = 0.2
-TEXT_KINDS = {"title", "post", "comment", "file", "filename"}
+TEXT_KINDS = {"title", "post", "comment", "file", "filename", "question", "option"}
+HOME_PINNED = 5
 
 
 class Difference(AssertionError):
@@ -61,6 +63,10 @@ class Checks:
         self._formerly_visible: deque[tuple[float, dict[str, set[str]]]] = deque()
         # By name, what a mail may have had since all mail last arrived.
         self._mailable: dict[str, set[str]] = defaultdict(set)
+        # The names of those who have not had a limited subscription all that time.
+        self._unlimited: set[str] = set()
+        # A quotation repeats a marker, so these may be in several mails.
+        self.quoted: set[str] = set()
         self._own_comments: dict[str, set[str]] = defaultdict(set)
         self._followed_links: set[tuple[object, ...]] = set()
         self.mails = 0
@@ -78,7 +84,11 @@ class Checks:
             self._recently_visible[person.name] |= visible
             if person.is_active and person.is_subscribed:
                 self._mailable[person.name] |= visible
+                self._unlimited |= set() if person.is_limited else {person.name}
+        staff = [person for person in self.club.people if person.is_staff]
         for post in self.club.posts:
+            named = [person for text in (post, *post.comments) for person in (text.writer, text.mentioned) if person]
+            post.involved.update(named, post.likes, staff)
             for comment in post.comments:
                 self._own_comments[comment.writer.name].add(comment.content)
 
@@ -92,6 +102,7 @@ class Checks:
 
     def mail_has_arrived(self) -> None:
         self._mailable.clear()
+        self._unlimited.clear()
         self.after_step()
 
     def require_no_leak(self, reader: Person, found: set[str], where: str, began: float, also: set[str] | None = None) -> None:
@@ -128,6 +139,9 @@ class Checks:
         is_private = club.has_anything_private
         if route in routes.FOR_STAFF or (route in routes.CONSOLE and is_private):
             expect(reader.acts_as_staff or status >= 300, f"{where} is for staff, and gives {reader.name} {pages[0]}")
+        if route in routes.ABOUT_ONE_POST:
+            _check_hidden_voters(visit, whole, where)
+        assert status == 200 or route not in routes.FOR_HOME_SCREENS, f"{where} gives {reader.name} {pages[0]}"
         # The token of somebody who is suspended or has left is refused altogether.
         if reader.id and not reader.is_active and path.startswith("/v1/"):
             return
@@ -139,17 +153,33 @@ class Checks:
         if route in routes.SEARCHES:
             unlisted = texts - set().union(*(text.markers for text in visit.listed(*club.texts())))
             expect(not unlisted, f"{where} finds the hidden {sorted(unlisted)} for {reader.name}")
-        if route.endswith("/v1/articles/{article_id}") and status == 200:
-            _check_facts(visit.post, pages[0].json(), where)
+        self._check_facts(route, visit, pages, where)
+        if route == routes.ATTENDANCE:
+            _check_attendance(visit, pages[0], where)
+        if route == "web /a/{article_id}" and status == 200:
+            _check_voters_on_page(visit, whole, where)
         if route == routes.AVATAR:
             writer = visit.text.writer
             is_shown = writer.avatar and not writer.has_left and (writer.is_active or reader.acts_as_staff)
             expect((status == 200) == bool(is_shown and reader.belongs_to(club.site)), f"{where} gives {reader.name} {status}")
-        if route == "web /" and status == 200:
+        if route in routes.HOME and status == 200:
+            _check_home_order(route, visit, whole, where)
             self._check_unread_counts(reader, whole)
         if service == "web" and status == 200:
             self._check_avatars(reader, whole, where)
             self._check_links(reader, pages[0], where, is_private=is_private)
+
+    def _check_facts(self, route: str, visit: Visit, pages: list[Response], where: str) -> None:
+        is_given, pairs = pages[0].status == 200, list[tuple[object, object]]()
+        if route in facts.COMPARED:
+            pairs.append(facts.COMPARED[route](visit, pages[0].json() if is_given else None))
+        if is_given and route.endswith("/v1/articles/{article_id}"):
+            pairs.append(facts.of_post(visit.post, pages[0].json()))
+        if is_given and route in routes.LISTS and route.endswith("/articles"):
+            items = {item["id"]: item for page in pages if page.status == 200 for item in page.json()["items"]}
+            pairs += [facts.of_post(post, items[post.id]) for post in self.club.posts if post.id in items]
+        for shown, expected in pairs:
+            expect(shown == expected, f"{where} gives {visit.reader.name} {shown}, and the model {expected}")
 
     def _also_allowed(self, route: str, visit: Visit, found: set[str]) -> set[str]:
         club, reader = self.club, visit.reader
@@ -164,7 +194,8 @@ class Checks:
             return set()
         # An upload that no text uses stays with its owner until it is swept.
         uploads = {marker for marker in found if kind_of(marker) == "filename" and route.startswith("web ")}
-        return club.written_by(visit.text.writer if reader.is_staff and "{writer_id}" in route else reader) | uploads
+        writer = visit.text.writer if reader.is_staff and "{writer_id}" in route else reader
+        return club.written_by(writer).union(uploads, *club.votes_of(reader).values())
 
     def _check_list(self, route: str, visit: Visit, whole: str, where: str) -> None:
         post_list, reader = routes.LISTS[route], visit.reader
@@ -210,11 +241,14 @@ class Checks:
                 self._followed_links.add(key)
 
     def check_export(self, person: Person, response: Response, began: float) -> None:
-        """A member's data has all their texts and likes, and of others only what they may read."""
+        """A member's data has all their texts, likes and votes, and of others only what they may read."""
         data, found, own = response.json(), self.markers_in(response.text), self.club.written_by(person)
+        votes = self.club.votes_of(person)
         with suppress(Difference):
-            self.require_no_leak(person, found, "the export", began, own | person.uploaded)
-        texts = self.markers_in(str([(text.get("title"), text["content"]) for text in data["posts"] + data["comments"]]))
+            self.require_no_leak(person, found, "the export", began, own.union(person.uploaded, *votes.values()))
+        assert {vote["article_id"]: set(vote["options"]) for vote in data["votes"]} == votes
+        fields = [text.get(name) for text in data["posts"] + data["comments"] for name in ("title", "content", "poll")]
+        texts = self.markers_in(str(fields))
         written = {marker for marker in own if kind_of(marker) != "file"}
         assert texts == written, f"the export lacks {written - texts}, and has {texts - written}"
         liked = {like["article_id"] for like in data["likes"]}
@@ -272,15 +306,18 @@ class Checks:
         person = next(person for person in self.club.people if person.address in message["To"])
         assert found <= self._mailable[person.name], f"{person.name} was mailed {found - self._mailable[person.name]}:\n{text}"
         # A decision about a member's own comment quotes it each time.
-        for marker in sorted(found - self._own_comments[person.name]):
+        person.mailed |= found & self.quoted
+        for marker in sorted(found - self._own_comments[person.name] - self.quoted):
             if kind_of(marker) in ("post", "comment", "reason"):
                 assert marker not in person.mailed and text.count(marker) == 1, f"{person.name} was mailed {marker} twice"
                 person.mailed.add(marker)
                 causes = [cause for cause in person.notifications.values() if marker in cause.wordings and not cause.is_silent]
                 assert any(cause.may_be_mailed for cause in causes), f"{person.name} was mailed without a cause:\n{text}"
+                is_wanted = person.name in self._unlimited or any(cause.is_for_limited for cause in causes)
+                assert is_wanted, f"{person.name} has a limited subscription, and was mailed:\n{text}"
                 if all(cause.key[0] != DECISION for cause in causes):
                     about = [cause for cause in person.notifications.values() if cause.key[1] == causes[0].key[1]]
-                    wordings = set().union(*(cause.wordings for cause in about)) & person.mailed
+                    wordings = set().union(*(cause.wordings for cause in about)) & (person.mailed - self.quoted)
                     assert len(wordings) <= len(about), f"{person.name} was mailed one text as {wordings}"
 
     def check_nothing_is_unmailed(self) -> None:
@@ -306,14 +343,38 @@ def _key_of(item: dict[str, Any]) -> Key:
     return (NOTICE if item["kind"] == "notice" else TEXT), item["comment_id"] or item["article_id"]
 
 
-def _check_facts(post: Post, shown: dict[str, Any], where: str) -> None:
-    facts = {
-        "board_id": post.board.id,
-        "like_count": len(post.likes),
-        "comment_count": len(post.shown_comments),
-        "locked": post.is_locked,
-        "pinned": post.is_pinned,
-    }
-    # The article service knows nothing of comments.
-    wrong = {name: (shown[name], value) for name, value in facts.items() if shown.get(name, value) != value}
-    expect(not wrong, f"{where} differs from the model (shown, expected): {wrong}")
+def _check_home_order(route: str, visit: Visit, whole: str, where: str) -> None:
+    """The notices come first, beginning with the boards on which only staff write."""
+    posts = routes.LISTS[route].allowed(visit)
+    pinned = [post for post in posts if post.is_pinned]
+    notices = sorted(pinned, key=lambda post: (post.board.only_staff_write, int(post.id)), reverse=True)[:HOME_PINNED]
+    others = sorted((post for post in posts if post not in notices), key=routes.HOME[route], reverse=True)
+    rows = [(post_id, bool(mark)) for post_id, mark in re.findall(r'<li data-article="(\d+)"( class="pinned")?', whole)]
+    expected = [(post.id, post in notices) for post in notices + others]
+    expect(rows == expected, f"{where} shows {visit.reader.name} the rows {rows}, and the model {expected}")
+
+
+def _check_hidden_voters(visit: Visit, whole: str, where: str) -> None:
+    if (poll := visit.post.poll) and not poll.names_shown:
+        words = set(re.findall(r"\w+", whole))
+        named = [
+            voter.name for voter in poll.votes.keys() - visit.post.involved - {visit.reader} if words & {voter.name, voter.id}
+        ]
+        assert not named, f"{where} shows {visit.reader.name} the hidden voters {named}"
+
+
+def _check_voters_on_page(visit: Visit, whole: str, where: str) -> None:
+    if (poll := visit.post.poll) and visit.words(visit.post, unless_blocked=True):
+        names = re.findall(r"\bmember\d+", whole.partition('id="poll"')[2].partition("</fieldset>")[0])
+        expected = [voter.name for option in poll.options for voter in poll.voters_of(option) if poll.names_shown]
+        expect(names == expected, f"{where} shows {visit.reader.name} the voters {names}, and the model {expected}")
+
+
+def _check_attendance(visit: Visit, response: Response, where: str) -> None:
+    """Only the post's writer gets the list, and only if the names are shown."""
+    post, poll, reader = visit.post, visit.post.poll, visit.reader
+    rows = list(csv.reader(response.text.splitlines()))[1:] if response.status == 200 else None
+    expected = None
+    if poll and poll.names_shown and reader is post.writer and reader.is_active and visit.club.may_read(reader, post):
+        expected = [[voter.name, option] for option in poll.options for voter in poll.voters_of(option)]
+    expect(rows == expected, f"{where} gives {reader.name} {rows}, and the model {expected}")

@@ -1,4 +1,4 @@
-"""The model of who may see and do what, after docs/private.md, docs/club.md and docs/pictures.md. It does no I/O.
+"""The model of who may see and do what, after private.md, club.md, members.md and pictures.md in docs. It does no I/O.
 
 Everything that somebody types is a marker: a word that occurs nowhere else. So the rights of a reader are a set of markers.
 """
@@ -6,10 +6,12 @@ Everything that somebody types is a marker: a word that occurs nowhere else. So 
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import date, datetime
 from typing import Any
 
 EVERYBODY, MEMBERS, STAFF = AUDIENCES = ("everybody", "members", "staff")
+# The days of popular posts are in this zone, and so is the site until staff choose another.
+ZONE = "Asia/Seoul"
 MARKER = re.compile(r"zq[a-z]+\d+qz")
 
 
@@ -20,14 +22,19 @@ def kind_of(marker: str) -> str:
 # People and texts have no repr. They refer to each other, so pytest would take hours to print the arguments of a failure.
 @dataclass(eq=False, repr=False)
 class Person:
-    """Somebody with an account. The guest has no id."""
+    """Somebody with an account, or the author of imported texts. The guest has no id."""
 
     name: str
     id: str = ""
     is_staff: bool = False
     is_suspended: bool = False
     has_left: bool = False
+    is_imported: bool = False
     is_subscribed: bool = False
+    # Whether they get only staff notices, replies and mentions by mail.
+    is_limited: bool = False
+    # The unused ones. Nobody without a second factor has any.
+    recovery_codes: list[str] = field(default_factory=list)
     address: str = ""
     profile: str = ""
     # The address of their profile picture.
@@ -50,7 +57,7 @@ class Person:
 
     @property
     def is_active(self) -> bool:
-        return bool(self.id) and not self.is_suspended and not self.has_left
+        return bool(self.id) and not (self.is_suspended or self.has_left or self.is_imported)
 
     @property
     def acts_as_staff(self) -> bool:
@@ -67,6 +74,7 @@ class Board:
     slug: str
     name: str
     readers: str
+    description: str
     only_staff_write: bool = False
 
 
@@ -81,6 +89,25 @@ class Upload:
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
+class Poll:
+    question: str
+    options: list[str]
+    multiple: bool
+    names_shown: bool
+    # It is days away, so that no poll closes by itself during a run.
+    closes_at: datetime | None = None
+    is_over: bool = False
+    votes: dict[Person, set[str]] = field(default_factory=dict)
+
+    @property
+    def markers(self) -> set[str]:
+        return {self.question, *self.options}
+
+    def voters_of(self, option: str) -> list[Person]:
+        return [person for person, options in self.votes.items() if option in options]
+
+
+@dataclass(eq=False, repr=False, kw_only=True)
 class Text:
     """A post or a comment."""
 
@@ -89,12 +116,15 @@ class Text:
     content: str
     mentioned: Person | None = None
     upload: Upload | None = None
+    # The marker in its quotation, which stays when the original is edited, hidden or deleted.
+    quoted: str = ""
     is_hidden: bool = False
     is_deleted: bool = False
+    is_imported: bool = False
 
     @property
     def markers(self) -> set[str]:
-        return {self.content, *((self.upload.marker, self.upload.name) if self.upload else ())} - {""}
+        return {self.content, self.quoted, *((self.upload.marker, self.upload.name) if self.upload else ())} - {""}
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -107,7 +137,10 @@ class Post(Text):
     day: date | None = None
     is_locked: bool = False
     is_pinned: bool = False
+    poll: Poll | None = None
     likes: set[Person] = field(default_factory=set)
+    # Those whose name or id may be in its events for another reason than a vote.
+    involved: set[Person] = field(default_factory=set)
     comments: list["Comment"] = field(default_factory=list)
     # The reasons of the decisions about it and its comments, each with the writer whom it concerns.
     reasons: dict[str, Person] = field(default_factory=dict)
@@ -118,7 +151,7 @@ class Post(Text):
 
     @property
     def markers(self) -> set[str]:
-        return (super().markers | {self.title}) - {""}
+        return (super().markers | {self.title} | (self.poll.markers if self.poll else set())) - {""}
 
     @property
     def living_comments(self) -> list["Comment"]:
@@ -128,13 +161,34 @@ class Post(Text):
     def shown_comments(self) -> list["Comment"]:
         return [comment for comment in self.living_comments if not comment.is_hidden]
 
+    @property
+    def has_comments_of_others(self) -> bool:
+        return any(comment.writer is not self.writer for comment in self.living_comments)
+
+    @property
+    def takes_votes(self) -> bool:
+        return bool(self.poll and not (self.poll.is_over or self.is_locked or self.is_hidden))
+
+    @property
+    def active_at(self) -> int:
+        """Ids grow with time. A deleted comment counts too."""
+        return max(int(text.id) for text in (self, *self.comments))
+
+    def empty(self) -> None:
+        self.is_pinned &= not self.content
+        self.title, self.content, self.mentioned, self.upload, self.poll = "", "", None, None, None
+
     def withdraw(self) -> None:
         """Its writer deletes it, but cannot take the comments of others along."""
-        if any(comment.writer is not self.writer for comment in self.living_comments):
-            self.is_pinned &= not self.content
-            self.title, self.content, self.mentioned, self.upload = "", "", None, None
+        if self.has_comments_of_others:
+            self.empty()
         else:
             self.is_deleted = True
+
+    def remove_like_and_vote(self, person: Person) -> None:
+        self.likes.discard(person)
+        if self.poll:
+            self.poll.votes.pop(person, None)
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -158,13 +212,16 @@ class Club:
     """The state of the whole site."""
 
     site: str = EVERYBODY
+    # Empty until staff choose one.
+    name: str = ""
+    zone: str = ZONE
     guest: Person = field(default_factory=lambda: Person("guest"))
     people: list[Person] = field(default_factory=list)
     boards: list[Board] = field(default_factory=list)
     # Deleted ones stay for a while, because the decisions about them do.
     posts: list[Post] = field(default_factory=list)
     reports: list[Report] = field(default_factory=list)
-    # The copies of reported texts, and the notes of invitations.
+    # The copies of reported texts, the notes of invitations, and the addresses of unused ones.
     kept_for_staff: set[str] = field(default_factory=set)
     # The files that were attached through the REST API. Unless somebody opens them, they go after two days and not with a purge.
     unnoticed_uploads: set[str] = field(default_factory=set)
@@ -225,7 +282,7 @@ class Club:
     def visible_to(self, person: Person) -> set[str]:
         """Return the markers that any response may have for this person."""
         boards = {board for board in self.boards if self.may_read_board(person, board)}
-        markers = {board.name for board in boards}
+        markers = {marker for board in boards for marker in (board.name, board.description)}
         for post in self.posts:
             if self.may_read(person, post):
                 markers.update(*(text.markers for text in (post, *post.comments) if self.may_read(person, text)))
@@ -246,6 +303,10 @@ class Club:
         """Return the markers of their own texts, which they keep also after a move to a board that they cannot read."""
         return set().union(*(text.markers for text in self.texts() if text.writer is person))
 
+    def votes_of(self, person: Person) -> dict[str, set[str]]:
+        """Return the chosen options by the id of their post. Like their texts, voters keep these after a move."""
+        return {post.id: post.poll.votes[person] for post in self.living_posts if post.poll and person in post.poll.votes}
+
     def close_reports(self, *texts: Post | Comment) -> None:
         self.reports = [report for report in self.reports if report.text not in texts]
 
@@ -254,13 +315,13 @@ class Club:
         for text in self.texts():
             text.is_deleted |= text.writer is person
         for post in self.posts:
-            post.likes.discard(person)
+            post.remove_like_and_vote(person)
         self.reports = [report for report in self.reports if report.text.writer is not person]
 
     def delete_account(self, person: Person) -> None:
         person.has_left = True
         for post in self.posts:
-            post.likes.discard(person)
+            post.remove_like_and_vote(person)
             for comment in post.comments:
                 comment.is_deleted |= comment.writer is person
             if post.writer is person and not post.is_deleted:

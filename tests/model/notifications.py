@@ -26,6 +26,8 @@ class Notification:
     is_withdrawn: bool = False
     # None if either value is acceptable.
     is_read: bool | None = None
+    # It answers or names its recipient.
+    is_addressed: bool = False
     may_be_mailed: bool = True
     must_be_mailed: bool = False
     # Its recipient cannot read the post, and has to get the mail if a move changes that.
@@ -37,6 +39,11 @@ class Notification:
     def actor(self) -> Person | None:
         """Blocking this person hides it. Notices and decisions come from staff as a whole."""
         return self.text.writer if self.key[0] == TEXT else None
+
+    @property
+    def is_for_limited(self) -> bool:
+        """A limited subscription has only staff notices, replies and mentions."""
+        return self.key[0] == NOTICE or (self.key[0] == TEXT and self.is_addressed)
 
 
 @dataclass
@@ -76,6 +83,10 @@ class Notifications:
         self._arrived_on[post] = post.board
         self._tell_board(post, [post.mentioned])
 
+    def imported(self, post: Post) -> None:
+        """An imported text notifies nobody, not after an edit or a move either."""
+        self._arrived_on[post] = post.board
+
     def commented(self, comment: Comment) -> None:
         post, named = comment.post, [comment.mentioned, comment.parent and comment.parent.writer]
         writers = [post.writer, *(earlier.writer for earlier in post.comments)]
@@ -87,6 +98,8 @@ class Notifications:
 
     def mention_changed(self, text: Post | Comment, former: Person | None) -> None:
         """Taking a name out withdraws its notification, and putting it back makes no second one."""
+        if text.is_imported:
+            return
         key, named = (TEXT, text.id), text.mentioned
         told_anyway = [text.post.writer, text.parent and text.parent.writer] if isinstance(text, Comment) else []
         if former and former not in told_anyway and key in former.notifications:
@@ -105,7 +118,8 @@ class Notifications:
                 if notification.text.post is post and notification.key[0] != DECISION:
                     notification.may_be_mailed = True
                     notification.must_be_mailed |= notification.is_mail_held and self.club.may_read(person, post)
-        self._tell_board(post, [])
+        if not post.is_imported:
+            self._tell_board(post, [])
 
     def announced(self, post: Post, by: Person) -> None:
         first, members_then = self._notices.setdefault(post, (by, self.club.members))
@@ -147,12 +161,13 @@ class Notifications:
         cause = _Cause(key, text, lambda: list(filter(hears, others)), named, set(others if among is None else among))
         for person in others:
             if key in person.notifications:
+                person.notifications[key].is_addressed |= person in named
                 # If it does not exist yet, this cause makes it.
                 person.notifications[key].may_be_mailed |= not person.notifications[key].is_certain
                 if not person.notifications[key].is_certain and hears(person):
                     person.notifications[key].is_read = None
             elif person in named:
-                cause.created[person] = person.notifications[key] = Notification(key, text, is_silent=True)
+                cause.created[person] = person.notifications[key] = Notification(key, text, is_silent=True, is_addressed=True)
         self._causes.append(cause)
         self._update(cause)
         for person, notification in cause.created.items():
@@ -189,6 +204,7 @@ class Notifications:
         text, is_decision = notification.text, notification.key[0] == DECISION
         notification.wordings.add(notification.key[1] if is_decision else text.content)
         is_wanted = person.is_active and person.is_subscribed and notification.is_read is False
+        is_wanted &= notification.is_for_limited or not person.is_limited
         if not is_decision:
             is_gone = any(part.is_deleted or part.is_hidden for part in (text, text.post)) or not text.content
             is_wanted &= not is_gone and not notification.is_withdrawn and text.writer not in person.blocked

@@ -1,7 +1,7 @@
 """Classifies every route of every service for the model-based test, by what a GET of it must show and may show.
 
 No route may show a marker (the unique word in a text) that the model hides from its reader. The classes below require more than
-that, or allow more.
+that, or allow more. A route may be listed again with a query.
 """
 
 import re
@@ -10,9 +10,8 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from zoneinfo import ZoneInfo
 
-from model.club import Club, Comment, Person, Post
+from model.club import ZONE, Club, Comment, Person, Post
 
-ZONE = "Asia/Seoul"
 # The bell's first page has 30 lines.
 NOTIFICATIONS_ON_A_PAGE = 30
 
@@ -49,6 +48,7 @@ class Visit:
             "topic": "article-topic" if text is post else "comment-topic",
             "partition": str(int(text.id) % 3),
             "group": "notification",
+            "side": "192",
         }
         path = route.partition(" ")[2]
         if route in UPLOADS and upload and upload.url.startswith(path.partition("{name}")[0]):
@@ -126,10 +126,15 @@ def _by_the_writer(visit: Visit, post: Post) -> bool:
     return post.writer is visit.text.writer
 
 
+def _on_the_writers_page(visit: Visit, post: Post) -> bool:
+    return _by_the_writer(visit, post) and not post.writer.has_left and not post.writer.is_imported
+
+
 LISTS = {
     "web /": PostList(leaves_out_blocked=True),
+    "web /?sort=active": PostList(leaves_out_blocked=True),
     "web /b/{slug}": PostList(_on_the_board, leaves_out_blocked=True),
-    "web /u/{name}": PostList(lambda visit, post: _by_the_writer(visit, post) and not post.writer.has_left, True),
+    "web /u/{name}": PostList(_on_the_writers_page, leaves_out_blocked=True),
     "web /popular": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /feed.atom": PostList(),
@@ -160,7 +165,18 @@ def _saved(visit: Visit) -> set[str]:
 
 
 def _boards(visit: Visit) -> set[str]:
-    return {board.name for board in visit.club.boards if visit.club.may_read_board(visit.reader, board)}
+    boards = [board for board in visit.club.boards if visit.club.may_read_board(visit.reader, board)]
+    return {marker for board in boards for marker in (board.name, board.description)}
+
+
+def _post_page(visit: Visit) -> set[str]:
+    post = visit.post
+    poll = post.poll.markers if post.poll and visit.words(post, unless_blocked=True) else set()
+    return visit.words(post, *post.comments, unless_blocked=True) | poll
+
+
+def _quotable(visit: Visit, text: Post | Comment) -> set[str]:
+    return {text.content} & visit.words(*visit.listed(text)) if visit.reader.is_active else set()
 
 
 def _bell(visit: Visit) -> set[str]:
@@ -188,6 +204,8 @@ def _own_texts(visit: Visit, kind: type) -> set[str]:
 def _latest_comment(visit: Visit) -> set[str]:
     """The page has the newest comments of a writer, of which some may be left out."""
     comments = [text for text in visit.club.texts() if isinstance(text, Comment) and text.writer is visit.text.writer]
+    if visit.text.writer.is_imported:
+        return set()
     latest = sorted(comments, key=lambda comment: int(comment.id))[-1:]
     return visit.words(*visit.listed(*latest), unless_blocked=True)
 
@@ -203,7 +221,10 @@ def _the_comment(visit: Visit) -> set[str]:
 
 # Routes that have to show these markers.
 SHOWING: dict[str, Callable[[Visit], set[str]]] = {
-    "web /a/{article_id}": lambda visit: visit.words(visit.post, *visit.post.comments, unless_blocked=True),
+    "web /a/{article_id}": _post_page,
+    "web /a/{article_id}/comments": lambda visit: _quotable(visit, visit.post),
+    "web /c/{comment_id}/reply": lambda visit: _quotable(visit, visit.text) & _the_comment(visit),
+    "web /b/{slug}": lambda visit: {visit.post.board.description} & _boards(visit),
     "web /search": lambda visit: _found(visit, unless_blocked=True),
     "web /u/{name}/comments": _latest_comment,
     "web /saved": _saved,
@@ -225,8 +246,19 @@ SHOWING: dict[str, Callable[[Visit], set[str]]] = {
 }
 UPLOADS = {"web /pictures/{name}", "web /pictures/{name}/thumbnail", "web /files/{name}"}
 AVATAR = "web /members/{user_id}/picture/{picture_hash}"
-WITH_THUMBNAILS = {"web /", "web /b/{slug}", "web /u/{name}"}
+# Each with the key by which it sorts the posts below its pinned notices.
+HOME: dict[str, Callable[[Post], int]] = {"web /": lambda post: int(post.id), "web /?sort=active": lambda post: post.active_at}
+WITH_THUMBNAILS = {*HOME, "web /b/{slug}", "web /u/{name}"}
 SEARCHES = {"web /search", "search /v1/search"}
+ATTENDANCE = "web /a/{article_id}/votes.csv"
+# They concern one post and nothing else, so the name or id of somebody who has only voted in it betrays the vote.
+ABOUT_ONE_POST = {
+    *_routes("web", "/a/{article_id} /a/{article_id}/votes.csv /console/journey/{article_id}"),
+    *_routes("article", "/v1/articles/{article_id} /v1/articles/{article_id}/poll /v1/articles/states /v1/outbox"),
+    "read-view /v1/articles/{article_id}",
+}
+# A phone sends no cookies for them, so they give everybody a 200.
+FOR_HOME_SCREENS = _routes("web", "/manifest.webmanifest /icon-{side}.png")
 
 # Writers find their own texts here wherever those are, and staff find everybody's.
 OWN_TEXTS = {
@@ -260,9 +292,9 @@ FOR_STAFF = {
 MAY_SHOW_TEXTS = {
     *_routes(
         "web",
-        """/a/{article_id}/edit /a/{article_id}/delete /a/{article_id}/notifications /c/{comment_id}/reply /c/{comment_id}/edit
+        """/a/{article_id}/edit /a/{article_id}/delete /a/{article_id}/notifications /c/{comment_id}/edit
         /c/{comment_id}/delete /report/article/{subject_id} /report/comment/{subject_id} /notifications/muted
-        /notifications/following /a/{article_id}/comments /a/{article_id}/votes.csv""",
+        /notifications/following /a/{article_id}/votes.csv""",
     ),
     "comment /v1/comments/states",
     "article /v1/articles/{article_id}/poll",
@@ -283,7 +315,6 @@ WITHOUT_TEXTS = {
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
         /mod/boards/{slug}/position /mod/sign-up/invitations/{invitation_id}/revoke /learn /learn/{number} /console/drills
-        /manifest.webmanifest /icon-{side}.png
         /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset}""",
     ),
     *_routes(
@@ -311,6 +342,6 @@ WITHOUT_TEXTS = {
     *_routes("search", "/v1/entries /v1/replays"),
 }
 
-CHECKED = sorted({*LISTS, *SHOWING, *OWN_TEXTS, *CONSOLE, *FOR_STAFF, *MAY_SHOW_TEXTS, *WITHOUT_TEXTS})
+CHECKED = sorted({*LISTS, *SHOWING, *OWN_TEXTS, *CONSOLE, *FOR_STAFF, *MAY_SHOW_TEXTS, *WITHOUT_TEXTS, *FOR_HOME_SCREENS})
 # Every service has these. They are the same for everybody.
 NOT_READ = ("/livez", "/readyz", "/v1/openapi")

@@ -3,6 +3,7 @@
 import copy
 import email
 import email.policy
+import json
 import re
 import shutil
 import subprocess
@@ -17,7 +18,7 @@ from typing import Any
 
 from board_cli.services import SERVICES
 from mail_server import MailServer, text_of
-from model import routes
+from model import facts, routes
 from model.browser import Browser, Connections, Response
 from model.checks import GRACE_SECONDS, RETRY_SECONDS, Checks, Difference
 from model.club import Club, Comment, Person, Post, Report
@@ -33,11 +34,11 @@ STEPS_PER_CHECK_MAX = 40
 # The shares of these checks that also wait for the mail, and that read every route.
 CHECKS_WITH_MAIL, CHECKS_WITH_SWEEP = 0.1, 0.04
 STEPS_PER_PROGRESS_LINE = 500
-READS_PER_TEXT = 4
+READS_PER_TEXT = 3
 DELETED_POSTS_KEPT = 8
 # A token lasts an hour.
 TOKEN_SECONDS = 1800
-SAMPLED = sorted({*routes.LISTS, *routes.SHOWING})
+SAMPLED = sorted({*routes.LISTS, *routes.SHOWING, *facts.COMPARED} - routes.UPLOADS)
 # A request to a page is its path and its fields. One to the REST API is its service, method, path and body.
 Form, Call = tuple[str, dict[str, str]], tuple[str, str, str, dict[str, Any] | None]
 
@@ -84,27 +85,40 @@ class Run:
             self.get_token(person)
         return browser
 
+    @staticmethod
+    def credentials(person: Person) -> dict[str, str]:
+        """With a second factor, this uses up a recovery code. The app would give only one code in 30 seconds."""
+        code = {"code": person.recovery_codes.pop()} if person.recovery_codes else {}
+        return {"name": person.name, "password": PASSWORD, **code}
+
     def get_token(self, person: Person) -> None:
         browser = self._browsers[person.name]
         browser.token, browser.token_made_at = "", time.monotonic()
-        made = browser.call("web", "POST", "tokens", {"name": person.name, "password": PASSWORD})
+        made = browser.call("web", "POST", "tokens", self.credentials(person))
         assert made.status == 201, made
         browser.token, person.id = made.json()["token"], made.json()["id"]
 
     def log_in(self, person: Person) -> None:
         browser = self._browsers[person.name] = Browser(self.connections)
-        response = browser.submit("/login", name=person.name, password=PASSWORD)
+        response = browser.submit("/login", **self.credentials(person))
         assert response.status == 303, response
         self.get_token(person)
 
-    def confirmation_link(self, person: Person) -> str:
-        def links() -> list[str]:
-            messages = (email.message_from_bytes(raw, policy=email.policy.default) for raw in self._mail.received)
-            texts = [text_of(message) for message in messages if person.address in message["To"]]
-            return re.findall(r"/mail/confirm\S+", "\n".join(texts))
+    def mailed_link(self, address: str, path: str) -> str:
+        """Wait for the mail with a link to `path`, and take it out of the mailbox."""
+        links: list[str] = []
 
-        wait_until(links, f"the confirmation mail of {person.name}")
-        return links()[-1]
+        def has_arrived() -> bool:
+            for raw in list(self._mail.received):
+                message = email.message_from_bytes(raw, policy=email.policy.default)
+                if address in message["To"] and (found := re.findall(rf"{path}\S+", text_of(message))):
+                    self._mail.received.remove(raw)
+                    links.extend(found)
+                    return True
+            return False
+
+        wait_until(has_arrived, f"a link to {path} for {address}")
+        return links[0]
 
     def log(self, line: str) -> None:
         self.steps[-1] += f"\n      {line}"
@@ -217,13 +231,35 @@ class Run:
             groups = [[person for person in club.readers if club.may_read(person, text) == may] for may in (True, False)]
             for route in sample.sample(SAMPLED, READS_PER_TEXT):
                 self.checks.check_route(route, Visit(club, sample.choice(sample.choice([*filter(None, groups)])), text))
-            if text.upload:
-                route = "web /files/{name}" if text.upload.url.startswith("/files/") else "web /pictures/{name}"
-                self.checks.check_route(route, Visit(club, sample.choice(club.readers), text))
+            for route in sorted(routes.UPLOADS):
+                if text.upload and Visit(club, club.guest, text).address(route).startswith(text.upload.url):
+                    for reader in club.readers:
+                        self.checks.check_route(route, Visit(club, reader, text))
+        for post in dict.fromkeys(text.post for text in self._touched):
+            self._check_post(post)
         self._touched.clear()
         active = [person for person in club.people if person.is_active]
         for person in sample.sample(active, min(2, len(active))):
             self.checks.check_notifications(person)
+
+    def _check_post(self, post: Post) -> None:
+        """Read what a sample would seldom meet: the search as somebody who is shut out, the counts, and the poll."""
+        club, sample = self.club, self._sample
+        # The others are refused before a service looks at the post.
+        admitted = [person for person in club.readers if person.belongs_to(club.site) and (person.is_active or not person.id)]
+        inside = [person for person in admitted if club.is_listed_for(person, post)] or admitted
+        outside = [person for person in admitted if not club.is_listed_for(person, post)] or admitted
+        reads = [(route, sample.choice(outside)) for route in ("search /v1/search", sample.choice(sorted(facts.OF_COMMENTS)))]
+        reads += [(route, sample.choice(inside)) for route in facts.OF_COMMENTS if post.comments]
+        reads += [(route, sample.choice(inside)) for route in facts.OF_LIKES if post.likes]
+        if post.poll:
+            staff = [person for person in admitted if person.is_staff]
+            reads += [(facts.POLL, sample.choice(inside)), (facts.POLL, sample.choice(outside))]
+            reads += [("web /a/{article_id}", sample.choice(inside)), (routes.ATTENDANCE, sample.choice([post.writer, *staff]))]
+            if post.poll.votes and not post.poll.names_shown:
+                reads += [(route, sample.choice(staff)) for route in sorted(routes.ABOUT_ONE_POST)]
+        for route, reader in reads:
+            self.checks.check_route(route, Visit(club, reader, post))
 
     def sweep(self) -> None:
         """Read every route, the lists as every reader, and everybody's notifications and mail."""
@@ -269,6 +305,12 @@ class Run:
             layout.manage("rebuild"), cwd=service.directory, env=layout.service_env(service), capture_output=True, check=False
         )
         assert done.returncode == 0, done.stderr.decode()
+
+    def import_lines(self, slug: str, messages: list[dict[str, str]]) -> str:
+        """Import the messages as JSON Lines, and return the command's output."""
+        file = self._backup_file.with_name("archive.jsonl")
+        file.write_text("\n".join(map(json.dumps, messages)))
+        return self.board.must("import", "--board", slug, str(file))
 
     def purge(self) -> None:
         self.board.must("purge")

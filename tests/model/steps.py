@@ -7,19 +7,23 @@ import io
 import re
 import time
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from html import unescape
 from random import Random
-from typing import TypeVar
+from typing import Any, TypeVar
 from urllib.parse import unquote
+from zoneinfo import ZoneInfo
 
+import pyotp
 from board_cli.services import SERVICES
 from model import routes
-from model.browser import Response
+from model.browser import Browser, Response
 from model.checks import eventually, expect
-from model.club import AUDIENCES, EVERYBODY, MEMBERS, Board, Club, Comment, Person, Post, Report, Upload
+from model.club import AUDIENCES, EVERYBODY, MEMBERS, ZONE, Board, Club, Comment, Person, Poll, Post, Report, Upload
 from model.notifications import DECISION
 from model.run import PASSWORD, Run
 from PIL import Image
-from urllib3 import encode_multipart_formdata
 
 T = TypeVar("T")
 Step = Callable[["Steps", Random], None]
@@ -27,6 +31,11 @@ Step = Callable[["Steps", Random], None]
 POSTS_MAX, COMMENTS_MAX, PEOPLE_MAX, BOARDS_MAX, REPORTS_MAX, STAFF_MAX = 10, 8, 7, 4, 6, 2
 # The board's limits.
 PINS_MAX, REPORTS_PER_MEMBER = 5, 30
+OPTIONS_MAX = 4
+# With so few recovery codes left, the second factor is turned off. No step needs more.
+CODES_MIN = 4
+# None has summer time, in which a typed time can be ambiguous.
+ZONES = (ZONE, "Asia/Kolkata", "Pacific/Honolulu", "UTC")
 # The share of steps in which anybody tries, whether the model allows it or not.
 ANYBODY_TRIES = 0.2
 DECIDED_STATES = {"hide": "hidden", "restore": "hidden", "lock": "locked", "pin": "pinned", "move": "board"}
@@ -56,6 +65,15 @@ def id_in(response: Response) -> str:
     return re.findall(r"/[ac]/(\d+)", response.location)[0] if response.location else response.json()["id"]
 
 
+def _poll_json(poll: Poll) -> dict[str, Any]:
+    fields = {name: getattr(poll, name) for name in ("question", "options", "multiple", "names_shown")}
+    return fields | {"closes_at": poll.closes_at and poll.closes_at.isoformat()}
+
+
+def _invitation_in(text: str) -> str:
+    return unquote(re.findall(r"invitation=([^\s\"<&]+)", text)[0])
+
+
 class Steps:
     def __init__(self, run: Run) -> None:
         self.run = run
@@ -75,6 +93,9 @@ class Steps:
             run.steps.pop()
             return
         self._delete_abandoned_posts(pick)
+        for person in self._active():
+            if 0 < len(person.recovery_codes) <= CODES_MIN:
+                self._turn_off_second_factor(person)
         run.counts[name] += 1
         run.after_step()
 
@@ -120,17 +141,23 @@ class Steps:
 
     @step(weight=10)
     def write_post(self, pick: Random) -> None:
-        run, board = self.run, choose(pick, self.club.boards)
+        self._write_post(choose(pick, self.club.boards), pick)
+
+    def _topic(self) -> str:
+        """Search splits a word at its digits, and also finds its beginning."""
+        return f"topic{self.run.number()}z".translate(str.maketrans("0123456789", "bcfhjkmpqx"))
+
+    def _write_post(self, board: Board, pick: Random, poll: Poll | None = None, by: Person | None = None) -> None:
         if len(self.club.living_posts) >= POSTS_MAX:
             raise NothingToDo
-        writer, is_allowed = self._actor(pick, lambda person: self.club.may_post(person, board))
-        # Search splits a word at its digits.
-        topic = "topic" + str(run.number()).translate(str.maketrans("0123456789", "bcfhjkmpqx"))
+        run, topic = self.run, self._topic()
+        writer, is_allowed = (by, True) if by else self._actor(pick, lambda person: self.club.may_post(person, board))
         texts = {"title": run.marker("title"), "content": run.marker("post")}
         post = Post(writer=writer, board=board, topic=topic, mentioned=self._mention(pick), day=routes.today(), **texts)
         texts["content"] = self._typed(post.content, topic, post.mentioned, None)
-        form = f"/b/{board.slug}/new", texts | {"board": board.slug}
-        call = "article", "POST", "articles", texts | {"board_id": board.id}
+        post.poll = poll
+        form = f"/b/{board.slug}/new", texts | {"board": board.slug} | (self._poll_fields(poll) if poll else {})
+        call = "article", "POST", "articles", texts | {"board_id": board.id} | ({"poll": _poll_json(poll)} if poll else {})
         if response := run.attempt(writer, form, call, is_allowed=is_allowed, pick=pick):
             post.id, post.day = id_in(response), post.day if post.day == routes.today() else None
             self.club.posts.append(post)
@@ -147,13 +174,40 @@ class Steps:
         parent = self._comment(pick)
         self._write_comment(parent.post, parent, pick)
 
-    def _write_comment(self, post: Post, parent: Comment | None, pick: Random) -> None:
+    @step(weight=1.5)
+    def quote_post(self, pick: Random) -> None:
+        post = choose(pick, [post for post in self.club.living_posts if post.content])
+        self._write_comment(post, None, pick, quoted=post)
+
+    @step(weight=1.5)
+    def quote_comment(self, pick: Random) -> None:
+        parent = self._comment(pick)
+        self._write_comment(parent.post, parent, pick, quoted=parent)
+
+    def _quotation(self, person: Person, text: Post | Comment) -> str:
+        """Return what the form offers for a selection of the text's first word, which is its marker."""
+        address, form = (f"/a/{text.id}", "comments") if isinstance(text, Post) else (f"/c/{text.id}", "reply")
+        expected = f"> [{text.writer.name}]({address})\n> {text.content}"
+
+        def check() -> None:
+            page = self.run.browser_of(person).read("web", f"{address}/{form}?quote=0-{len(text.content)}")
+            offered = [unescape(found).strip() for found in re.findall(r"(?s)<textarea\b[^>]*>(.*?)</textarea>", page.text)]
+            expect(expected in offered, f"{person.name} is offered {offered}, not {expected!r}")
+
+        eventually(check)
+        self.run.checks.quoted.add(text.content)
+        return expected
+
+    def _write_comment(self, post: Post, parent: Comment | None, pick: Random, quoted: Post | Comment | None = None) -> None:
         if len(post.comments) >= COMMENTS_MAX:
             raise NothingToDo
         run, takes_replies = self.run, not (parent and parent.is_hidden)
         writer, is_allowed = self._actor(pick, lambda person: takes_replies and self.club.may_comment(person, post))
         comment = Comment(writer=writer, post=post, parent=parent, content=run.marker("comment"), mentioned=self._mention(pick))
         fields = {"content": self._typed(comment.content, post.topic, comment.mentioned, None)}
+        if quoted and is_allowed:
+            comment.quoted = quoted.content
+            fields["content"] += f"\n\n{self._quotation(writer, quoted)}"
         fields |= {"parent_id": parent.id} if parent else {}
         call = "comment", "POST", "comments", fields | {"article_id": post.id}
         if response := run.attempt(writer, (f"/a/{post.id}/comments", fields), call, is_allowed=is_allowed, pick=pick):
@@ -184,8 +238,8 @@ class Steps:
     def attach_picture(self, pick: Random) -> None:
         self._attach(pick, is_picture=True)
 
-    def _attach(self, pick: Random, *, is_picture: bool) -> None:
-        text = choose(pick, [text for text in self.club.texts() if text.content and self.club.may_edit(text.writer, text)])
+    def _attach(self, pick: Random, *, is_picture: bool, to: Post | None = None) -> None:
+        text = to or choose(pick, [text for text in self.club.texts() if text.content and self.club.may_edit(text.writer, text)])
         marker, name, browser = self.run.marker("file"), self.run.marker("filename"), self.run.browser_of(text.writer)
         if is_picture:
             Image.new("RGB", (8, 8)).save(file := io.BytesIO(), "PNG")
@@ -215,7 +269,7 @@ class Steps:
             if call and upload and upload is not text.upload:
                 self.club.unnoticed_uploads.add(upload.marker)
             former, text.mentioned, text.upload = text.mentioned, mentioned, upload
-            vars(text).update(texts)
+            vars(text).update(texts, quoted="")
             if mentioned is not former:
                 run.notifications.mention_changed(text, former)
             run.touch(text)
@@ -226,11 +280,41 @@ class Steps:
         person, is_allowed = self._actor(pick, lambda person: self.club.is_writer_or_staff(person, post))
         on_page = self._delete(post, person, pick, is_allowed=is_allowed)
         if is_allowed and on_page and person is post.writer:
-            former = post.mentioned
-            post.withdraw()
-            self.run.notifications.mention_changed(post, former)
+            self._withdrawn(post)
         elif is_allowed:
             post.is_deleted = True
+
+    @step(weight=1)
+    def withdraw_post(self, pick: Random) -> None:
+        """This is the pages' Delete through the REST API. Staff cannot do it for the writer."""
+        post = self._post(pick)
+        person, is_allowed = self._actor(pick, lambda person: person is post.writer)
+        if person.id and not person.is_active:
+            raise NothingToDo
+        call = "article", "DELETE", f"articles/{post.id}/text?keep=if_commented", None
+        if self.run.attempt(person, call=call, is_allowed=is_allowed):
+            self._withdrawn(post)
+        self.run.touch(post)
+
+    def _withdrawn(self, post: Post) -> None:
+        """A post without comments of others goes, unless its thread is closed to its writer or does not answer in a second."""
+        former, browser = post.mentioned, self.run.browser_of(post.writer)
+
+        def is_gone() -> bool:
+            listed = browser.read("article", f"/v1/writers/{post.writer.id}/articles?page_size=100")
+            return all(item["id"] != post.id for item in listed.json()["items"])
+
+        def repeat() -> None:
+            if not is_gone():
+                browser.call("article", "DELETE", f"articles/{post.id}/text?keep=if_commented")
+                expect(is_gone(), f"{post.id} has no comments of others, and was only emptied")
+
+        if post.has_comments_of_others or not (self.club.may_read(post.writer, post) or is_gone()):
+            post.empty()
+        else:
+            eventually(repeat)
+            post.is_deleted = True
+        self.run.notifications.mention_changed(post, former)
 
     @step(weight=3)
     def delete_comment(self, pick: Random) -> None:
@@ -263,6 +347,88 @@ class Steps:
         if notes:
             eventually(check)
         self.club.close_reports(text)
+
+    # Polls.
+
+    def _new_poll(self, pick: Random, *, names_shown: bool) -> Poll:
+        question, options = self.run.marker("question"), [self.run.marker("option") for _ in range(2)]
+        return Poll(question=question, options=options, multiple=pick.random() < 0.5, names_shown=names_shown)
+
+    def _poll_fields(self, poll: Poll) -> dict[str, str]:
+        """The form takes the closing time in the site's zone."""
+        return {
+            "question": poll.question,
+            "options": "\r\n".join(poll.options),
+            "multiple": "1" if poll.multiple else "",
+            "names_shown": "" if poll.names_shown else "0",
+            "closes_at": f"{poll.closes_at.astimezone(ZoneInfo(self.club.zone)):%Y-%m-%dT%H:%M}" if poll.closes_at else "",
+        }
+
+    def _with_poll(self, pick: Random) -> tuple[Post, Poll]:
+        return choose(pick, [(post, post.poll) for post in self.club.living_posts if post.poll])
+
+    @step(weight=2)
+    def write_poll(self, pick: Random) -> None:
+        self._write_post(choose(pick, self.club.boards), pick, self._new_poll(pick, names_shown=pick.random() < 0.5))
+
+    @step(weight=1.5)
+    def close_or_reopen_poll(self, pick: Random) -> None:
+        post, poll = self._with_poll(pick)
+        is_over = not poll.is_over and pick.random() < 0.5
+        closes_at = datetime.now(UTC).replace(second=0, microsecond=0) + timedelta(days=-2 if is_over else 30)
+        self._edit_poll(post, replace(poll, closes_at=closes_at, is_over=is_over), pick, is_possible=True)
+
+    @step(weight=2)
+    def edit_poll(self, pick: Random) -> None:
+        """After the first vote a poll can only get further options. Hidden names can never be shown."""
+        post, poll = self._with_poll(pick)
+        changes: list[tuple[Poll | None, bool]] = [
+            (replace(poll, options=[*poll.options, self.run.marker("option")][:OPTIONS_MAX]), True),
+            (replace(poll, options=[self.run.marker("option"), *poll.options[1:]]), not poll.votes),
+            (replace(poll, names_shown=not poll.names_shown), poll.names_shown and not poll.votes),
+            (None, not poll.votes),
+        ]
+        changed, is_possible = pick.choice(changes)
+        self._edit_poll(post, changed, pick, is_possible=is_possible)
+
+    def _edit_poll(self, post: Post, poll: Poll | None, pick: Random, *, is_possible: bool) -> None:
+        run, page = self.run, f"/a/{post.id}/edit"
+        person, may_edit = self._actor(pick, lambda person: self.club.may_edit(person, post))
+        fields = {"title": post.title, "content": self._typed(post.content, post.topic, post.mentioned, post.upload)}
+        fields["version"] = run.browser_of(person).read("web", page).hidden_fields().get("version", "1")
+        form = page, fields | (self._poll_fields(poll) if poll else {"options": ""})
+        call = "article", "PATCH", f"articles/{post.id}", {"poll": poll and _poll_json(poll)}
+        if run.attempt(person, form, call, is_allowed=may_edit and is_possible, pick=pick):
+            post.poll = poll
+        run.touch(post)
+
+    @step(weight=7)
+    def vote(self, pick: Random) -> None:
+        """Cast a vote, or change one."""
+        post, poll = self._with_poll(pick)
+        person, may_read = self._actor(pick, lambda person: self.club.may_read(person, post))
+        choices = sorted(pick.sample(range(len(poll.options)), 2 if pick.random() < (0.5 if poll.multiple else 0.1) else 1))
+        shown = self.run.browser_of(self._staff(pick)).read("article", f"/v1/articles/{post.id}/poll")
+        version = shown.json()["version"]
+        form = f"/a/{post.id}/vote", {f"choice{choice}": str(choice) for choice in choices} | {"version": str(version)}
+        call = "article", "PUT", f"articles/{post.id}/votes/me", {"choices": choices, "version": version}
+        is_allowed = may_read and post.takes_votes and (poll.multiple or len(choices) == 1)
+        options = {poll.options[choice] for choice in choices}
+        if self.run.attempt(person, form, call, is_allowed=is_allowed, pick=pick) and poll.votes.get(person) != options:
+            # Voters are listed in the order of their votes, and a changed vote is a new one.
+            poll.votes.pop(person, None)
+            poll.votes[person] = options
+        self.run.touch(post)
+
+    @step(weight=1.5)
+    def withdraw_vote(self, pick: Random) -> None:
+        polls = [(post, post.poll) for post in self.club.living_posts if post.poll]
+        post, poll, person = choose(pick, [(post, poll, person) for post, poll in polls for person in poll.votes])
+        is_allowed = person.is_active and self.club.may_read(person, post) and post.takes_votes
+        form, call = (f"/a/{post.id}/vote", {"withdraw": "1"}), ("article", "DELETE", f"articles/{post.id}/votes/me", None)
+        if self.run.attempt(person, form, call, is_allowed=is_allowed, pick=pick):
+            del poll.votes[person]
+        self.run.touch(post)
 
     # What members choose for themselves.
 
@@ -354,10 +520,50 @@ class Steps:
     @step(weight=1)
     def choose_mail(self, pick: Random) -> None:
         person = choose(pick, self._active())
-        person.is_subscribed = pick.random() < 0.8
-        self.run.attempt(
-            person, ("/settings/mail", {"frequency": "at_once" if person.is_subscribed else "never", "language": "en"})
-        )
+        self._choose_mail(person, is_subscribed=pick.random() < 0.8, is_limited=pick.random() < 0.3)
+
+    def _choose_mail(self, person: Person, *, is_subscribed: bool, is_limited: bool) -> None:
+        person.is_subscribed, person.is_limited = is_subscribed, is_limited
+        fields = {"frequency": "at_once" if is_subscribed else "never", "is_limited": str(is_limited), "language": "en"}
+        self.run.attempt(person, ("/settings/mail", fields))
+
+    @step(weight=0.5)
+    def change_second_factor(self, pick: Random) -> None:
+        """Only staff can turn it on. From then on a password alone is refused, and so is a code that has been used."""
+        run, page = self.run, "/settings/second-factor"
+        person = choose(pick, [person for person in self._active() if person.is_staff or person.recovery_codes])
+        if person.recovery_codes:
+            self._turn_off_second_factor(person)
+            return
+        (key,) = re.findall(r"secret=(\w+)", run.browser_of(person).read("web", page).text)
+        response = run.attempt(person, (page, {"password": PASSWORD, "code": pyotp.TOTP(key).now()}))
+        assert response is not None
+        person.recovery_codes = re.findall(r"\b[0-9a-f]{4}(?:-[0-9a-f]{4}){4}\b", response.text)
+        assert len(person.recovery_codes) == 10, response
+        stranger, account = Browser(run.connections), {"name": person.name, "password": PASSWORD}
+        stranger.submit("/login", **account)
+        assert stranger.read("web", "/settings").is_refusal, "a password alone gives a session"
+        assert stranger.call("web", "POST", "tokens", account).status == 401, "a password alone gives a token"
+        used = account | {"code": person.recovery_codes[-1]}
+        run.get_token(person)
+        assert stranger.call("web", "POST", "tokens", used).status == 401, "a recovery code works twice"
+        run.rights_changed()
+
+    def _turn_off_second_factor(self, person: Person) -> None:
+        # The new token that a browser may be due takes a code too, so it comes first.
+        self.run.browser_of(person)
+        self.run.attempt(person, ("/settings/second-factor", self.run.credentials(person) | {"off": ""}))
+        person.recovery_codes.clear()
+        self.run.get_token(person)
+        self.run.rights_changed()
+
+    @step(weight=0.3)
+    def ask_for_backup(self, pick: Random) -> None:
+        """The server's owner has allowed it for nobody, so neither the password nor a valid code helps."""
+        person, _ = self._actor(pick, lambda person: person.is_staff)
+        response = self.run.browser_of(person).submit("/mod/backup", password=PASSWORD, code="".join(person.recovery_codes[-1:]))
+        self.run.log(f"{person.name} -> {response.status}")
+        assert "application/zip" not in response.whole and (person.acts_as_staff or response.is_refusal), response
 
     @step(weight=1)
     def write_profile(self, pick: Random) -> None:
@@ -371,8 +577,7 @@ class Steps:
         browser = self.run.browser_of(person)
         Image.new("RGB", (8, 8), tuple(pick.randbytes(3))).save(file := io.BytesIO(), "PNG")
         fields = browser.read("web", "/settings/profile").hidden_fields() | {"about": person.profile}
-        body, content_type = encode_multipart_formdata(fields | {"picture": ("me.png", file.getvalue())})
-        response = browser.request("web", "POST", "/settings/profile", body, Content_Type=content_type)
+        response = browser.upload("/settings/profile", **fields, picture=("me.png", file.getvalue()))
         assert response.status == 303, response
         (person.avatar,) = set(re.findall(r"/members/\d+/picture/\w+", browser.read("web", "/settings/profile").text))
         self.run.log(f"{person.name} has the avatar {person.avatar}")
@@ -410,13 +615,15 @@ class Steps:
 
     # What staff decide about texts.
 
-    def _decide(self, text: Post | Comment, action: str, pick: Random, board: Board | None = None) -> bool:
+    def _decide(
+        self, text: Post | Comment, action: str, pick: Random, board: Board | None = None, *, by_api: bool = False
+    ) -> bool:
         """Return whether it was done."""
         run, reason, kind = self.run, self.run.marker("reason"), "article" if isinstance(text, Post) else "comment"
-        person, is_allowed = self._actor(pick, lambda person: person.is_staff)
+        person, is_allowed = (self._staff(pick), True) if by_api else self._actor(pick, lambda person: person.is_staff)
         state = DECIDED_STATES[action.removeprefix("un")]
         path, form, call = f"{kind}s/{text.id}/{state}", None, None
-        if not person.is_active or pick.random() < 0.5:
+        if not by_api and (not person.is_active or pick.random() < 0.5):
             form = f"/mod/{kind}/{text.id}", {"action": action, "reason": reason, "board": board.id if board else ""}
         elif action in ("restore", "unlock", "unpin"):
             call = kind, "DELETE", f"{path}?reason={reason}", None
@@ -434,6 +641,12 @@ class Steps:
         if text.is_hidden:
             raise NothingToDo
         text.is_hidden = self._decide(text, "hide", pick)
+
+    @step(weight=0.5)
+    def hide_reported_by_api(self, pick: Random) -> None:
+        texts = [report.text for report in self.club.reports]
+        text = choose(pick, [text for text in texts if not (text.is_hidden or text.is_deleted or text.post.is_deleted)])
+        text.is_hidden = self._decide(text, "hide", pick, by_api=True)
 
     @step(weight=4)
     def show_again(self, pick: Random) -> None:
@@ -491,9 +704,10 @@ class Steps:
             raise NothingToDo
         name, readers = self.run.marker("board"), AUDIENCES[len(self.club.boards) % len(AUDIENCES)]
         body = {"slug": f"club-{self.run.number()}", "name_ko": name, "name_en": name, "reading": readers}
+        body["description"] = self.run.marker("description")
         response = self.run.attempt(self._staff(pick), call=("article", "POST", "boards", body))
         assert response is not None
-        self.club.boards.append(Board(response.json()["id"], body["slug"], name, readers))
+        self.club.boards.append(Board(response.json()["id"], body["slug"], name, readers, body["description"]))
         self.run.rights_changed()
 
     @step(weight=3)
@@ -513,10 +727,11 @@ class Steps:
     def _change_board(self, board: Board, readers: str, pick: Random, by: Person | None = None) -> None:
         person, is_allowed = (by, True) if by else self._actor(pick, lambda person: person.is_staff)
         only_staff_write = pick.random() < 0.15
-        fields = {"name_en": board.name, "reading": readers, "listed": "on"} | ({"staff_only": "on"} if only_staff_write else {})
-        call = "article", "PATCH", f"boards/{board.id}", {"reading": readers, "staff_only": only_staff_write}
+        changes = {"reading": readers, "description": self.run.marker("description")}
+        fields = changes | {"name_en": board.name, "listed": "on"} | ({"staff_only": "on"} if only_staff_write else {})
+        call = "article", "PATCH", f"boards/{board.id}", changes | {"staff_only": only_staff_write}
         if self.run.attempt(person, (f"/mod/boards/{board.slug}", fields), call, is_allowed=is_allowed, pick=pick):
-            board.readers, board.only_staff_write = readers, only_staff_write
+            board.readers, board.only_staff_write, board.description = readers, only_staff_write, changes["description"]
             self.run.rights_changed(*(post for post in self.club.living_posts if post.board is board))
 
     @step(weight=1)
@@ -529,26 +744,68 @@ class Steps:
         self.club.site = readers
         self.run.rights_changed()
 
-    @step(weight=2)
+    @step(weight=0.5)
+    def change_name_and_zone(self, pick: Random) -> None:
+        name, zone = f"Club {self.run.number()}", pick.choice([zone for zone in ZONES if zone != self.club.zone])
+        person, is_allowed = self._actor(pick, lambda person: person.is_staff)
+        if self.run.attempt(person, ("/mod/site", {"site_name": name, "zone": zone}), is_allowed=is_allowed):
+            self.club.name, self.club.zone = name, zone
+
+    @step(weight=1)
+    def invite_from_list(self, pick: Random) -> None:
+        """The list has a member, a wrong address, and two new people, of whom one joins."""
+        run, staff = self.run, self._staff(pick)
+        if len(self.club.members) >= PEOPLE_MAX:
+            raise NothingToDo
+        joining, waiting = new = [(run.marker("invitation"), run.marker("address")) for _ in range(2)]
+        rows = [f"{name};{address}@example.org" for name, address in (*new, (staff.name, staff.address))]
+        file = "members.csv", "\r\n".join(["회원 명단", "", "이름;이메일", *rows, "Nobody;nobody@"]).encode("cp949")
+        other = pick.choice([person for person in self.club.readers if not person.acts_as_staff])
+        fields = {"person-1": "somebody@example.org Somebody"}
+        run.attempt(other, ("/mod/list", fields), is_allowed=False)
+        preview = run.browser_of(staff).upload("/mod/list", file=file)
+        fields = dict(re.findall(r'name="(person-\d+)" value="([^"]*)"\s+checked', preview.text))
+        assert sorted(fields.values()) == sorted(f"{address}@example.org {name}" for name, address in new), preview
+        assert joining[1] not in run.browser_of(staff).read("web", "/mod/sign-up").text, "the preview has invited somebody"
+        run.attempt(staff, ("/mod/list", fields))
+        self.club.kept_for_staff.update(joining[:1], waiting)
+        run.mailed_link(waiting[1], "/signup")
+        link = run.mailed_link(joining[1], "/signup")
+        self.join(link, pick, address=joining[1], is_confirmed=True).invitation_note = joining[0]
+        account = {"name": f"late{run.number()}", "password": PASSWORD, "invitation": _invitation_in(link)}
+        run.attempt(self.club.guest, ("/signup", account), is_allowed=False)
+
+    @step(weight=1.5)
     def invite(self, pick: Random) -> None:
         if len(self.club.members) >= PEOPLE_MAX:
             raise NothingToDo
+        self._invite(pick)
+
+    def _invite(self, pick: Random, address: str = "") -> Person:
         note = self.run.marker("invitation")
         response = self.run.attempt(self._staff(pick), ("/mod/sign-up/invitations", {"note": note, "days": "1"}))
         assert response is not None
         self.club.kept_for_staff.add(note)
-        self.join(response.text).invitation_note = note
+        person = self.join(response.text, pick, address=address)
+        person.invitation_note = note
+        return person
 
-    def join(self, invitation: str, *, is_staff: bool = False) -> Person:
-        """Sign up with the link in `invitation`, and ask for mail."""
+    def join(
+        self, invitation: str, pick: Random, address: str = "", *, is_staff: bool = False, is_confirmed: bool = False
+    ) -> Person:
+        """Sign up with the link in `invitation`. One that came by mail confirms the address. The form's mail is limited."""
         run = self.run
-        person = Person(f"member{run.number()}", address=run.marker("address"), is_staff=is_staff, is_subscribed=True)
+        person = Person(f"member{run.number()}", address=address or run.marker("address"), is_staff=is_staff, is_limited=True)
+        person.is_subscribed = not is_confirmed or pick.random() < 0.7
         account = {"name": person.name, "password": PASSWORD, "email": f"{person.address}@example.org"}
+        account["frequency"] = "at_once" if person.is_subscribed else "never"
         run.attempt(person, ("/signup", account), is_allowed=False)
-        run.attempt(person, ("/signup", account | {"invitation": unquote(re.findall(r"invitation=([^\s\"<&]+)", invitation)[0])}))
+        run.attempt(person, ("/signup", account | {"invitation": _invitation_in(invitation)}))
         run.get_token(person)
-        run.attempt(person, ("/settings/mail", {"frequency": "at_once", "language": "en"}))
-        run.attempt(person, (run.confirmation_link(person), {}))
+        if not is_confirmed:
+            run.attempt(person, (run.mailed_link(person.address, "/mail/confirm"), {}))
+            if pick.random() < 0.7:
+                self._choose_mail(person, is_subscribed=True, is_limited=False)
         # A notice that is still on its way may reach them or not.
         self.club.people.append(person)
         run.wait_for_events()
@@ -624,6 +881,41 @@ class Steps:
         self.run.rebuild(name)
         self.run.rights_changed()
 
+    @step(weight=0.2)
+    def import_thread(self, pick: Random) -> None:
+        """Import a post and a reply twice. Both have an address, which nobody may see, and a mention, which notifies nobody."""
+        run, board, topic = self.run, choose(pick, self.club.boards), self._topic()
+        if len(self.club.living_posts) >= POSTS_MAX:
+            raise NothingToDo
+        author, other = (Person(f"Author{run.number()}", address=run.marker("address"), is_imported=True) for _ in range(2))
+        post = Post(writer=author, board=board, topic=topic, title=run.marker("title"), content=run.marker("post"))
+        post.comments.append(comment := Comment(writer=other, post=post, content=run.marker("comment")))
+        messages = [
+            {
+                "id": text.content,
+                "date": (datetime(2019, 1, 1, tzinfo=UTC) + timedelta(minutes=run.number())).isoformat(),
+                "author": text.writer.name,
+                "email": f"{text.writer.address}@example.org",
+                "text": f"{text.content} {topic} {other.address}@example.org @{pick.choice(self.club.members).name}",
+            }
+            | more
+            for text, more in ((post, {"title": post.title}), (comment, {"parent": post.content}))
+        ]
+        for count in (1, 0):
+            output = run.import_lines(board.slug, messages)
+            assert f"{count} new posts and {count} new comments" in output, output
+        browser = run.browser_of(self._staff(pick))
+        posts = browser.read("article", f"/v1/articles?board_id={board.id}&page_size=100").json()["items"]
+        ((post.id, author.id),) = [(item["id"], item["writer_id"]) for item in posts if item["title"] == post.title]
+        comments = browser.read("comment", f"/v1/comments?article_id={post.id}").json()["items"]
+        ((comment.id, other.id),) = [(item["id"], item["writer_id"]) for item in comments]
+        post.is_imported = comment.is_imported = True
+        self.club.posts.append(post)
+        run.checks.post_ids.add(post.id)
+        run.notifications.imported(post)
+        run.touch(post, comment)
+        run.log(f"{post.id} on {board.slug}")
+
     @step(weight=0.1)
     def purge(self, pick: Random) -> None:
         self.run.purge()
@@ -640,9 +932,18 @@ class Steps:
         self.run.restore()
 
     def found_club(self, pick: Random) -> None:
-        """Begin with one member of staff, a few members and posts, and a board for each audience."""
+        """Begin with one member of staff, a few members, two polls, and for each audience a board with a picture."""
         self.run.steps.append("    1 found_club")
-        founder = self.join(self.run.board.must("invite", "--staff"), is_staff=True)
+        founder = self.join(self.run.board.must("invite", "--staff"), pick, is_staff=True)
         self.run.progress.wait_for_staff({founder.id})
-        for name in ("create_board",) * BOARDS_MAX + ("invite",) * 4 + ("write_post",) * 5:
+        for name in ("create_board",) * BOARDS_MAX + ("invite",) * 3 + ("invite_from_list",):
             self.take(name, pick)
+        self.run.steps.append(f"{len(self.run.steps) + 1:5} first posts")
+        for board in self.club.boards[: len(AUDIENCES)]:
+            self._write_post(board, pick, by=founder)
+            self.run.observe()
+            self._attach(pick, is_picture=True, to=self.club.posts[-1])
+        for board, names_shown in zip(self.club.boards, (False, True), strict=False):
+            self._write_post(board, pick, self._new_poll(pick, names_shown=names_shown), by=pick.choice(self._active()))
+            self.run.observe()
+        self.run.check_touched()

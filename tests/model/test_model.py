@@ -27,7 +27,7 @@ from running_board import EmbeddedBoard, embedded_board
 SHORT_STEPS = 100
 LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
 # The kinds of step in a short run.
-SHORT_RUN_KINDS = STEPS.keys() - {"kill", "rebuild", "purge", "back_up", "restore", "open_everything"}
+SHORT_RUN_KINDS = STEPS.keys() - {"kill", "rebuild", "purge", "back_up", "restore", "open_everything", "import_thread"}
 PRINTED_STEPS = 60
 # A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
 # which forum a post is in.
@@ -38,7 +38,7 @@ PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = la
 def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
     """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
-    settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_ZONE": routes.ZONE} | (environment or {})
+    settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_BACKUPS": "off"} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
         run = Run(board, mail, directory, seed, races=races)
         try:
@@ -75,7 +75,8 @@ def environment_with(bug: str, directory: Path) -> Path:
 
 def unclassified_and_obsolete_routes(board: EmbeddedBoard) -> tuple[set[str], set[str]]:
     found = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
-    return found - set(routes.CHECKED), set(routes.CHECKED) - found
+    classified = {route.partition("?")[0] for route in routes.CHECKED}
+    return found - classified, classified - found
 
 
 @pytest.mark.timeout(900)
