@@ -87,6 +87,17 @@ class Notifications:
         """An imported text notifies nobody, not after an edit or a move either."""
         self._arrived_on[post] = post.board
 
+    def handed_over(self, text: Post | Comment, member: Person) -> None:
+        """A member becomes the writer of an imported text. Earlier answers and decisions may be listed for them, as read."""
+        post = text.post
+        answers = [comment for comment in post.comments if text in (post, comment.parent) and not comment.is_imported]
+        reasons = [reason for reason, writer in post.reasons.items() if writer is text.writer]
+        earlier = {(TEXT, answer.id): answer for answer in answers} | {(DECISION, reason): text for reason in reasons}
+        for key, about in earlier.items():
+            member.notifications.setdefault(key, Notification(key, about, is_silent=True))
+        text.writer = member
+        post.reasons |= dict.fromkeys(reasons, member)
+
     def commented(self, comment: Comment) -> None:
         post, named = comment.post, [comment.mentioned, comment.parent and comment.parent.writer]
         writers = [post.writer, *(earlier.writer for earlier in post.comments)]

@@ -71,6 +71,10 @@ class Progress:
     def wait_for_exports(self) -> None:
         self._wait_for_none("web", "data_export WHERE due_at IS NOT NULL")
 
+    def wait_for_hand_overs(self) -> None:
+        """Until members have the imported texts of the addresses that they have confirmed."""
+        self._wait_for_none("web", "importing_author WHERE due_at IS NOT NULL")
+
     def wait_for_staff(self, ids: set[str]) -> None:
         """Until the notification service knows who is staff, which web tells it every few seconds."""
         wait_until(

@@ -542,7 +542,7 @@ class Steps:
         assert len(person.recovery_codes) == 10, response
         stranger, account = Browser(run.connections), {"name": person.name, "password": PASSWORD}
         stranger.submit("/login", **account)
-        assert stranger.read("web", "/settings").is_refusal, "a password alone gives a session"
+        assert stranger.read("web", "/settings/profile").is_refusal, "a password alone gives a session"
         assert stranger.call("web", "POST", "tokens", account).status == 401, "a password alone gives a token"
         used = account | {"code": person.recovery_codes[-1]}
         run.get_token(person)
@@ -764,7 +764,7 @@ class Steps:
         fields = {"person-1": "somebody@example.org Somebody"}
         run.attempt(other, ("/mod/list", fields), is_allowed=False)
         preview = run.browser_of(staff).upload("/mod/list", file=file)
-        fields = dict(re.findall(r'name="(person-\d+)" value="([^"]*)"\s+checked', preview.text))
+        fields = dict(re.findall(r'name="(person-\d+)" value="([^"]*)"\s*checked', preview.text))
         assert sorted(fields.values()) == sorted(f"{address}@example.org {name}" for name, address in new), preview
         assert joining[1] not in run.browser_of(staff).read("web", "/mod/sign-up").text, "the preview has invited somebody"
         run.attempt(staff, ("/mod/list", fields))
@@ -888,6 +888,8 @@ class Steps:
         if len(self.club.living_posts) >= POSTS_MAX:
             raise NothingToDo
         author, other = (Person(f"Author{run.number()}", address=run.marker("address"), is_imported=True) for _ in range(2))
+        member = pick.choice(self._active()) if pick.random() < 0.3 else None
+        author.address = member.address if member else author.address
         post = Post(writer=author, board=board, topic=topic, title=run.marker("title"), content=run.marker("post"))
         post.comments.append(comment := Comment(writer=other, post=post, content=run.marker("comment")))
         messages = [
@@ -915,6 +917,24 @@ class Steps:
         run.notifications.imported(post)
         run.touch(post, comment)
         run.log(f"{post.id} on {board.slug}")
+        if member:
+            self._hand_over(post, member)
+
+    @step(weight=2)
+    def claim_import(self, pick: Random) -> None:
+        """Somebody joins with the address of an imported author, and confirms it."""
+        text = choose(pick, [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted])
+        if len(self.club.members) >= PEOPLE_MAX:
+            raise NothingToDo
+        self.run.wait_for_events()
+        self._hand_over(text, self._invite(pick, text.writer.address))
+
+    def _hand_over(self, text: Post | Comment, member: Person) -> None:
+        self.run.log(f"{member.name} gets {text.id}")
+        self.run.progress.wait_for_hand_overs()
+        self.run.notifications.handed_over(text, member)
+        self.run.touch(text)
+        self.run.wait_for_events()
 
     @step(weight=0.1)
     def purge(self, pick: Random) -> None:

@@ -27,7 +27,16 @@ from running_board import EmbeddedBoard, embedded_board
 SHORT_STEPS = 100
 LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
 # The kinds of step in a short run.
-SHORT_RUN_KINDS = STEPS.keys() - {"kill", "rebuild", "purge", "back_up", "restore", "open_everything", "import_thread"}
+SHORT_RUN_KINDS = STEPS.keys() - {
+    "kill",
+    "rebuild",
+    "purge",
+    "back_up",
+    "restore",
+    "open_everything",
+    "import_thread",
+    "claim_import",
+}
 PRINTED_STEPS = 60
 # A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
 # which forum a post is in.
