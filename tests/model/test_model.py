@@ -47,7 +47,7 @@ PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = la
 def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
     """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
-    settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_BACKUPS": "off"} | (environment or {})
+    settings = mail.environment | {"BOARD_SIGN_UP": "invitation"} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
         run = Run(board, mail, directory, seed, races=races)
         try:
