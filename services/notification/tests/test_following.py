@@ -16,7 +16,7 @@ turns into one row for each member. A "cause" is what a notification is about, s
 import threading
 from datetime import timedelta
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 from django.test import Client
@@ -27,6 +27,7 @@ from notification.models import Broadcast, Follow, Notification, Text
 from private_reading import Reading, reading
 from service_suite import client_of
 from servicekit.envelope import format_time
+from servicekit.ids import first_imported_id
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
@@ -275,6 +276,16 @@ def test_a_mention_is_mailed_as_new_when_its_post_is_moved_a_week_later(board: A
     move(board, reading, post, LOUNGE)
     (queued,) = as_web("get", "mail")["items"]
     assert queued["user_id"] == str(CHULSU) and queued["created_at"] == format_time(board.now)
+
+
+def test_a_moved_post_of_an_archive_notifies_no_follower_but_releases_a_new_mention(board: Any, reading: Reading) -> None:
+    now = timezone.now()
+    with patch.object(board, "_time", return_value=(str(first_imported_id(now)), format_time(now))):
+        post = prepare_for_staff(board, reading)
+    board.comment(MINJI, post, "ask @철수")
+    assert collect_mail() == []
+    move(board, reading, post, LOUNGE)
+    assert collect_mail() == [(CHULSU, "mention")]
 
 
 @pytest.mark.parametrize("is_board_widened", [False, True])

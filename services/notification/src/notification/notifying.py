@@ -124,13 +124,14 @@ class Notifier:
     def notify_of_move(self, article: Text, at: datetime) -> None:
         """Notify the followers of an article's new board, and release the mails withheld from members who could not read it."""
         assert article.created_at is not None and article.writer_id is not None and article.board_id is not None
-        if at < max(self._began_at, self._now - RETENTION) or is_imported(article.article_id):
+        if at < max(self._began_at, self._now - RETENTION):
             return
         withheld_mails = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
         # The time is reset, because the web service does not mail notifications that are days old.
         withheld_mails.update(mail_priority=Priority.PERSONAL, at=at)
         # Skip an article older than RETENTION: its notifications are deleted, so a follower could be notified twice.
-        if article.created_at >= self._now - RETENTION and not self.has_left(article.writer_id):
+        is_new = article.created_at >= self._now - RETENTION and not is_imported(article.article_id)
+        if is_new and not self.has_left(article.writer_id):
             fields = {"subject": key_of(BOARD, article.board_id), "article_id": article.article_id, "actor_id": article.writer_id}
             fan_out.start_broadcast(Broadcast(cause=article.key, kind=Kind.POST, at=at, **fields))
 
