@@ -47,6 +47,11 @@ def _sent(difference: Difference, *names: str) -> list[Any]:
     return find(difference.step.values, *names)
 
 
+def _continues_a_session(difference: Difference) -> bool:
+    """Whether a Fetch also asks for what earlier requests of its session have named."""
+    return bool(difference.step.values.get("session_epoch", -1) > 0)
+
+
 KNOWN = (
     Known(
         "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
@@ -98,7 +103,7 @@ KNOWN = (
         kinds=("Fetch*NOT_LEADER_OR_FOLLOWER here", "Fetch *: more here", "Fetch: waits on Kafka, *"),
         when=lambda difference: (
             difference.step.version >= 11
-            and min(_sent(difference, "current_leader_epoch"), default=0) < 0
+            and (min(_sent(difference, "current_leader_epoch"), default=0) < 0 or _continues_a_session(difference))
             and not difference.step.values["rack_id"]
             and max(_sent(difference, "replica_id")) < 0
             and (
@@ -142,6 +147,7 @@ KNOWN = (
             and (
                 min(_sent(difference, "max_bytes", "partition_max_bytes")) < 0
                 or _sent(difference, "isolation_level")[0] not in (0, 1)
+                or (_continues_a_session(difference) and "LEADER_EPOCH on Kafka" in difference.kind)
             )
         ),
         reason="Both refuse such a client, and bad input gets a clear error here.",
