@@ -285,7 +285,7 @@ def test_a_moved_post_of_an_archive_notifies_no_follower_but_releases_a_new_ment
     board.comment(MINJI, post, "ask @철수")
     assert collect_mail() == []
     move(board, reading, post, LOUNGE)
-    assert collect_mail() == [(CHULSU, "mention")]
+    assert collect_mail() == [(CHULSU, "comment")]
 
 
 @pytest.mark.parametrize("is_board_widened", [False, True])

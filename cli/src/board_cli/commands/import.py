@@ -40,7 +40,7 @@ def run(arguments: argparse.Namespace) -> int:
                 for name in ("article", "comment")
             )
             follow(layout, SERVICES["web"], command, progress=progress)
-            terminal.say(f"read {read} messages: {posts} new posts and {comments} new comments; any others were imported before")
+            terminal.say(f"read {read} messages: {posts} new posts and {comments} new comments; any others are duplicates")
             task = progress.add_task("waiting for the lists and the search", total=None)
             wait_shown(layout, board, None, lambda text: progress.update(task, description=text))
     except lock.Held as error:

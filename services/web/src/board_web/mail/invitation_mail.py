@@ -31,7 +31,8 @@ def send(server: mailer.Mailer, invitation: Invitation) -> None:
     try:
         with translation.override(invitation.language):
             button = mail_html.Link(_("Sign up"), deployment.absolute(None, path))
-            text = _("%(name)s, you are invited. This link is yours alone, and works once, for 30 days.") % {"name": person.name}
+            names = {"name": person.name, "staff": invitation.created_by.name if invitation.created_by else _("Staff")}
+            text = _("%(name)s, %(staff)s invites you to join this message board. Your link works once, for 30 days.") % names
             message = mailer.compose(person, _("Your invitation"), [text, button.url], button=button)
         outcome = Delivery.SENT if server.send("invitation", person, message) else Delivery.FAILED
     except task_rows.TryAgain as error:

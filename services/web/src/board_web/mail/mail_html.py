@@ -40,7 +40,7 @@ AVATARS = {
 STYLES = {
     **dict.fromkeys(("p", "ul", "ol", "h3", "h4", "h5", "h6"), "margin:10px 0"),
     **dict.fromkeys(("th", "td"), "padding:4px 12px 4px 0;border-bottom:1px solid #a5a8ac;text-align:start"),
-    "table": "margin:10px 0;border-collapse:collapse",
+    "table": "margin:10px 0;border-collapse:collapse;overflow-wrap:break-word",
     "blockquote": "margin:10px 0;padding:0 14px;border-left:3px solid #a5a8ac",
     "pre": "padding:10px;border:1px solid #a5a8ac;border-radius:10px;white-space:pre-wrap",
 }
