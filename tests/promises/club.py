@@ -59,11 +59,12 @@ class Browser:
     def get(self, path: str) -> requests.Response:
         return self._session.get(self._url + path, timeout=TIMEOUT_SECONDS)
 
-    def send(self, path: str, files: Any = None, **fields: str) -> None:
+    def send(self, path: str, files: Any = None, **fields: str) -> requests.Response:
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.get(path).text)[0]
         form = {"csrfmiddlewaretoken": token, **fields}
         answer = self._session.post(self._url + path, form, files=files, allow_redirects=False, timeout=TIMEOUT_SECONDS)
         assert answer.ok, answer.text
+        return answer
 
 
 def ask(board: RunningBoard, token: str, service: str, method: str, path: str, body: Any = None, **query: str) -> Any:
@@ -120,6 +121,14 @@ def observe(board: RunningBoard, story: Json) -> Json:
         "picture": [picture.status_code, hashlib.sha256(picture.content).hexdigest()],
         "reported": NOTE in staff.get("/mod").text,
     }
+
+
+def check_report_closes(board: RunningBoard, story: Json) -> None:
+    """A decision through the REST API closes a report that is older, whether or not the release stored `closable_from`."""
+    staff = Browser(board)
+    staff.send("/login", name=WRITER, password=PASSWORD)
+    ask(board, story["tokens"][0], "article", "PUT", f"articles/{story['post']}/hidden", {"reason": "A phone number"})
+    wait_until(lambda: NOTE not in staff.get("/mod").text, "the end of the report")
 
 
 def wait_for_empty_outboxes(board: RunningBoard) -> None:

@@ -14,13 +14,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+import pyotp
 import pytest
 import requests
 from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, private_club, site_settings, stored
+from promises import club, moved_in, private_club, site_settings, stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -31,7 +32,7 @@ pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
 # Format 1 passes through all migrations, format 7 has data in every service, and the last is the newest.
 # The others are left to the soak, and so is the newest on PostgreSQL, where it needs the fewest migrations.
-FIRST = ("format-1", "format-7", "format-13-avatar")
+FIRST = ("format-1", "format-7", "format-14")
 FORMATS = [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))]
 Json = dict[str, Any]
 
@@ -69,8 +70,13 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
         if "club" in story:
             check_club(board, story)
             check_mail(board, story, mail)
+        services = Services.in_directory(ROOT, Path(sys.executable), tmp_path)
         if "site" in story:
-            check_site(board, Services.in_directory(ROOT, Path(sys.executable), tmp_path), story["site"])
+            check_site(board, services, story["site"])
+        if "moved_in" in story:
+            check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
+        if "club" in story:
+            club.check_report_closes(board, story["club"])
         check_the_board_goes_on(board, story)
 
 
@@ -99,15 +105,16 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     with postgresql("board") as url, valkey_server(tmp_path) as valkey:
         databases = stored.create_databases(url, sorted({"article", "comment", "web", *dumps}))
         environment = {"VALKEY_URL": valkey.url, "READING_CHECKS": "strict"} if had_valkey else {}
+        mail, workers = MailServer(), ["web", "notification"] if had_valkey else ["web"]
+        environment |= mail.environment | {"BOARD_BACKUPS": str(tmp_path / "backups")}
         services = Services(ROOT, Path(sys.executable), databases, tmp_path / "keys", environment)
         for service, dump in dumps.items():
             stored.postgresql_tool("psql", "--set=ON_ERROR_STOP=1", "--file", dump, services.databases[service])
         if not story["account"]:
             services.manage("web", "keys")
-        mail, workers = MailServer(), ["web", "notification"] if had_valkey else ["web"]
         with services.serving() as board, mail.up(), ExitStack() as stack:
             if "club" in story:
-                stack.enter_context(services.working(board, workers, mail.environment))
+                stack.enter_context(services.working(board, workers, {}))
             check_answers(board, story)
             check_boards(board, story)
             # No broker has taken the story's events: all of them still wait to be sent.
@@ -121,6 +128,10 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 check_mail(board, story, mail)
             if "site" in story:
                 check_site(board, services, story["site"])
+            if "moved_in" in story:
+                check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
+            if "club" in story:
+                club.check_report_closes(board, story["club"])
 
 
 def as_before(today: Any, before: Any) -> Any:
@@ -159,6 +170,16 @@ def check_club(board: RunningBoard, story: Json) -> None:
 
 def check_site(board: RunningBoard, services: Services, part: Json) -> None:
     assert as_before(site_settings.observe(board, services, part), part["observed"]) == part["observed"]
+
+
+def check_moved_in(board: RunningBoard, services: Services, part: Json, server: MailServer, backups: Path) -> None:
+    treasurer = moved_in.log_in_treasurer(board, pyotp.TOTP(part["key"]).now())
+    assert as_before(moved_in.observe(board, part, treasurer), part["observed"]) == part["observed"]
+    assert moved_in.mailed(services, "before", "today") == ["today"]
+    moved_in.check_votes_can_change(board, part)
+    moved_in.check_import_adds_only_what_is_new(board, services, part)
+    moved_in.check_invited_author_gets_her_post(board, part, server)
+    moved_in.check_download(board, part, treasurer, backups)
 
 
 def check_mail(board: RunningBoard, story: Json, server: MailServer) -> None:

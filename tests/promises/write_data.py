@@ -23,7 +23,7 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, private_club, site_settings, stored
+from promises import club, moved_in, private_club, site_settings, stored
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
@@ -107,6 +107,11 @@ def has_site_settings(services: Services) -> bool:
     return (services.checkout / "services/web/src/board_web/staff").exists()
 
 
+def has_polls(services: Services) -> bool:
+    """Polls came with format 14, like everything else in `moved_in`."""
+    return (services.checkout / "services/article/src/article/polls.py").exists()
+
+
 def keep_mail_waiting(services: Services, story: Json) -> None:
     if has_mail_task(services):
         services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
@@ -120,7 +125,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
 
     def run(command: str, *arguments: str) -> None:
         words = [python, "-m", "demo", command, "--data", data, *arguments]
-        subprocess.run(words, cwd=data, env={"PATH": os.environ["PATH"], **MailServer().environment, **NO_LIMITS}, check=True)
+        environment = {"PATH": os.environ["PATH"], "BOARD_BACKUPS": "off", **MailServer().environment, **NO_LIMITS}
+        subprocess.run(words, cwd=data, env=environment, check=True)
 
     try:
         run("up", "--detach", "--port-base", str(board.layout.port_base))
@@ -132,6 +138,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             with tempfile.TemporaryDirectory() as elsewhere:
                 run("backup", f"{elsewhere}/board.zip")  # It leaves a note in the data directory.
             story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
+        if has_polls(services):
+            story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -163,6 +171,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                     story |= tell_club_story(board, services)
                     if has_site_settings(services):
                         story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
+                    if has_polls(services):
+                        story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
