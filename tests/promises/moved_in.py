@@ -24,10 +24,17 @@ Json = dict[str, Any]
 TREASURER, INVITED, ADDRESS = "Noor", "미나", "mina@example.org"
 DESCRIPTION, ZONE = "산행 계획 and reports", "Europe/London"
 ARCHIVE = [
-    {"id": "1", "date": "2019-05-04T09:30:00", "author": "Mina Kim", "email": ADDRESS, "title": "May hike", "text": "누가 와요?"},
-    {"id": "2", "date": "2019-05-04T10:00:00", "author": "Jun Park", "parent": "1", "text": "I do"},
-    {"id": "3", "date": "2019-05-04T11:00:00", "author": "Jun Park", "parent": "1", "text": "Sent by mistake"},
-    {"id": "4", "date": "2019-05-04T12:00:00", "author": "Jun Park", "parent": "1", "text": "Only in the newer archive"},
+    {
+        "id": "1",
+        "date": "2019-05-04T09:30+09:00",
+        "author": "Mina Kim",
+        "email": ADDRESS,
+        "title": "May hike",
+        "text": "누가 와요?",
+    },
+    {"id": "2", "date": "2019-05-04T10:00+09:00", "author": "Jun Park", "parent": "1", "text": "I do"},
+    {"id": "3", "date": "2019-05-04T11:00+09:00", "author": "Jun Park", "parent": "1", "text": "Sent by mistake"},
+    {"id": "4", "date": "2019-05-04T12:00+09:00", "author": "Jun Park", "parent": "1", "text": "Only in the newer archive"},
 ]
 # A mail that has a cause is sent once. Its text here is its cause.
 SEND = f"""
@@ -170,7 +177,7 @@ def check_import_adds_only_what_is_new(board: RunningBoard, services: Services, 
 
 def check_invited_author_gets_her_post(board: RunningBoard, story: Json, server: MailServer) -> None:
     form = {"name": INVITED, "password": PASSWORD, "email": ADDRESS, "frequency": "daily"}
-    Browser(board).send(story["invitation"], **form)
+    Browser(board).send("/signup", invitation=story["invitation"].partition("=")[2], **form)
     assert invited(board, story) == [], "the link works once"
     wait_until(lambda: any(INVITED in text for text in server.texts), "the link that confirms the address")
     (text,) = [text for text in server.texts if INVITED in text]
