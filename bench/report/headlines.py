@@ -9,7 +9,7 @@ ROWS = (
     ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement"),
     ("leader stopped (SIGSTOP), s without acknowledgement",),
     ("memory idle, MB",),
-    ("produce 1 kB, MB/s",),
+    ("every record checked, produce 1 kB, MB/s",),
     ("consume 1 kB, MB/s",),
     ("transactions of 100 records, per s",),
 )
