@@ -195,6 +195,13 @@ KNOWN = (
         reason="Both refuse that name, and bad input gets a clear error here.",
     ),
     Known(
+        "A waiting fetch ends as soon as its leader epoch is outdated.",
+        "If the leader stays, it gets the same error only with the partition's next record, or when its wait is over.",
+        kinds=("Fetch: waits on Kafka, FENCED_LEADER_EPOCH here",),
+        when=lambda difference: difference.step.resumes is not None,
+        reason="Both refuse the epoch, and the client learns the new one sooner.",
+    ),
+    Known(
         "A client that may not write gets the authorization error even for a batch of an unknown format.",
         "It gets `CORRUPT_MESSAGE`.",
         kinds=("Produce *: CORRUPT_MESSAGE on Kafka, *_AUTHORIZATION_FAILED here",),
