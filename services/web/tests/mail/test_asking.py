@@ -54,10 +54,11 @@ def test_who_declines_at_sign_up_gets_no_mail_and_no_question(club: Club) -> Non
 
 
 def test_who_wants_no_mail_can_still_ask_for_a_link_and_gets_their_imported_posts(club: Club) -> None:
-    assert "imported posts" not in club.member.get("/settings/mail").text
+    hint = "주소를 인증하면 가져온 글 중 그 주소에서 보낸 글이 내 글이 됩니다."
+    assert hint not in club.member.get("/settings/mail").text
     stand_in = User.objects.create(id=1, name="-", folded_name="#1", created_at=now())
     Author.objects.create(user=stand_in, key=digest(User.objects.get(id=club.member.id).email), name="Kim")
-    assert "imported posts" in club.member.get("/settings/mail").text
+    assert hint in club.member.get("/settings/mail").text
     club.member.post("/settings/mail?home", "/settings/mail", frequency="never", language="en")
     assert club.new_mail() == []
     club.subscribe("never")

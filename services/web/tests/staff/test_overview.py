@@ -102,6 +102,7 @@ def test_reports_are_decided_on_their_cards(staff: Visitor, join: Join, services
 
 def test_the_first_applicants_are_shown(staff: Visitor, join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("board_web.moderation.templatetags.moderation.APPLICANTS", 1)
+    monkeypatch.setattr("board_web.staff.system.checks", lambda seconds: [])  # They would find this machine's disk and load.
     assert "Nothing is waiting" in staff.get(PAGE).text
     first, _second = join("mina"), join("sora")
     User.objects.filter(is_staff=False).update(is_waiting=True)
