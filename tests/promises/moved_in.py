@@ -191,6 +191,6 @@ def check_download(board: RunningBoard, story: Json, treasurer: Browser, backups
     used, unused = story["recovery_codes"]
     for code in ({}, {"code": used}):
         assert not board.ask("web", "POST", "tokens", {"name": TREASURER, "password": PASSWORD} | code).ok
-    backups.mkdir()
-    (backups / "nightly-1.zip").write_bytes(b"an archive")
+    backups.mkdir(exist_ok=True)
+    (backups / "nightly-9999.zip").write_bytes(b"an archive")  # It is the newest, also if the board has made one.
     assert treasurer.send("/mod/backup", password=PASSWORD, code=unused).content == b"an archive"

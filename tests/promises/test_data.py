@@ -53,7 +53,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
     unpack(name, tmp_path)
     story = story_of(name, "board")
     mail = MailServer()
-    with mail.up(), embedded_board(tmp_path, environment=mail.environment | {"BOARD_PURGE_SECONDS": "0"}) as board:
+    environment = mail.environment | {"BOARD_PURGE_SECONDS": "0", "BOARD_BACKUPS": str(tmp_path / "backups")}
+    with mail.up(), embedded_board(tmp_path, environment=environment) as board:
         with stored.consumer_of_group(board.bootstrap_servers) as consumer:
             assert stored.committed(consumer) == story["committed"]
             assert stored.records(consumer).items() >= story["records"].items()
