@@ -34,7 +34,7 @@ STEPS_PER_CHECK_MAX = 40
 # The shares of these checks that also wait for the mail, and that read every route.
 CHECKS_WITH_MAIL, CHECKS_WITH_SWEEP = 0.1, 0.04
 STEPS_PER_PROGRESS_LINE = 100
-READS_PER_TEXT = 3
+READS_PER_TEXT = 4
 DELETED_POSTS_KEPT = 8
 # A token lasts an hour.
 TOKEN_SECONDS = 1800
