@@ -15,6 +15,10 @@ IMPORT_MARK = 0xFFFE  # The last 16 bits of the ids of `./board import`, as in `
 Key = tuple[str, str]  # "article" or "comment", and an id.
 
 
+def is_imported(text_id: str) -> bool:
+    return int(text_id) & 0xFFFF == IMPORT_MARK
+
+
 def fold(text: str) -> str:
     """Normalise a text for comparing user names: NFKC, no case, a straight apostrophe, and a plain i for the Turkish İ."""
     return unicodedata.normalize("NFKC", text).casefold().replace("’", "'").replace("i\u0307", "i")

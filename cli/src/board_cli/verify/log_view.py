@@ -15,7 +15,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import TOPICS
-from board_cli.verify.causes import IMPORT_MARK, Causes
+from board_cli.verify.causes import Causes, is_imported
 from board_cli.verify.completeness import MARKS, Completeness
 
 TIMEOUT_SECONDS = 30.0
@@ -67,7 +67,7 @@ class LogArticle:
     def score(self) -> int:
         """Return the score by which the list of popular articles ranks it, from the counts of the article's first day."""
         likes, comments, views = self.first_day_counts()
-        return 0 if int(self.article_id) & 0xFFFF == IMPORT_MARK else likes * 3 + comments * 2 + views
+        return 0 if is_imported(self.article_id) else likes * 3 + comments * 2 + views
 
     @staticmethod
     def _at_end_of(counts: dict[date, Count], last: date) -> int:

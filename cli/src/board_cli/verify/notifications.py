@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 
 from board_cli.clients.api import Json
 from board_cli.verify import excerpts
-from board_cli.verify.causes import IMPORT_MARK, Causes, Key, Text, fold
+from board_cli.verify.causes import Causes, Key, Text, fold, is_imported
 from board_cli.verify.compare import Differences
 
 RETENTION = timedelta(days=89)  # One day less than the service keeps notifications.
@@ -73,12 +73,7 @@ def _required_by_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
     for first_word in [name.split()[0] for name in by_name if " " in name]:
         by_name.pop(first_word, None)
     for key, text in causes.texts.items():
-        if (
-            text.created_at is None
-            or text.created_at < oldest
-            or int(key[1]) & 0xFFFF == IMPORT_MARK
-            or not _is_shown(causes, text)
-        ):
+        if text.created_at is None or text.created_at < oldest or is_imported(key[1]) or not _is_shown(causes, text):
             continue
         recipients = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
         if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content):

@@ -8,7 +8,7 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 
 def handle(request: AlterConfigsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
-    refuse_bad_stores(request, context, broker)  # Removes and rejects invalid changes to this broker's TLS stores or listeners.
+    refuse_bad_stores(request, context, broker)  # Removes and rejects the invalid changes that only this broker can validate.
     lists = Lists("resources", "responses")  # A large request is split by the first field, and its results joined in the second.
     submit_in_parts(request, context, broker, lists, key=lambda resource: (resource.resource_type, resource.resource_name))
     return DEFERRED  # The response is sent later, through `context.respond`.
