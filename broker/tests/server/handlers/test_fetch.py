@@ -430,6 +430,15 @@ def test_session_tells_a_consumer_nothing_again_after_a_leader_epoch_change(node
     assert parts(node.ask(request(wanted("t", 1, epoch=0), session_id=session, session_epoch=1), BY_NAME)) == {}
 
 
+def test_an_earlier_fetch_as_a_follower_does_not_make_a_session_repeat_itself(node: Node) -> None:
+    node.topic("t")
+    node.produce("t", b"a")
+    session = opened(node, wanted("t", 1))
+    node.ask(request(wanted("t", 1), replica_id=9, session_id=session, session_epoch=1), BY_NAME)
+    assert parts(node.ask(request(wanted("t", 1), session_id=session, session_epoch=2), BY_NAME))["t", 0].high_watermark == 1
+    assert parts(node.ask(request(wanted("t", 1, epoch=0), session_id=session, session_epoch=3), BY_NAME)) == {}
+
+
 @pytest.mark.parametrize(("epoch", "code"), [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER), (0, ErrorCode.UNKNOWN_LEADER_EPOCH)])
 def test_the_error_for_an_unknown_follower_depends_on_its_leader_epoch(node: Node, epoch: int, code: ErrorCode) -> None:
     node.topic("t")

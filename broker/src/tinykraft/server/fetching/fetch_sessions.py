@@ -88,10 +88,11 @@ class FetchSessions:
             begins = request.session_epoch == INITIAL_EPOCH
             return FetchContext(named, named, self._sessions.get(self.open(named, now_ms, by_id=by_id)) if begins else None)
         session = self.resume(request.session_id, request.session_epoch, now_ms, by_id=by_id)
+        is_follower = max(request.replica_id, request.replica_state.replica_id) >= 0
         for key, wanted in named.items():
             known = session.partitions.get(key)
             # Keep what the client was last sent, except across a leader epoch change: a follower may have ignored that response.
-            if known is not None and (known.current_leader_epoch == wanted.current_leader_epoch or session.follower is None):
+            if known is not None and (known.current_leader_epoch == wanted.current_leader_epoch or not is_follower):
                 wanted.told = known.told
             session.partitions[key] = wanted
         for topic in request.forgotten_topics_data:
