@@ -118,9 +118,7 @@ nav:
       - Grow and shrink a cluster: docs/growing.md
       - Migrate to Apache Kafka: docs/migration.md
       - Reliability: docs/reliability.md
-      - Benchmarks:
-          - Summary: docs/benchmarks.md
-          - In detail: docs/benchmark-details.md
+      - Benchmarks: docs/benchmarks.md
   - Code:
       - docs/overview.md
       - Architecture: ARCHITECTURE.md
@@ -150,4 +148,7 @@ nav:
           - cli: cli/README.md
           - simulation: simulation/README.md
           - playground: playground/README.md
-          - bench: bench/README.md
+          - bench:
+              - Commands: bench/README.md
+              - Full results: bench/RESULTS.md
+              - Method: bench/METHOD.md

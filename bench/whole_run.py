@@ -1,4 +1,4 @@
-"""`./board bench all`: measures every table of docs/benchmarks.md on one commit, and writes them.
+"""`./board bench all`: measures every table of bench/RESULTS.md on one commit, and writes them.
 
 A table consists of parts, such as `three/kill`. Each part's results are kept in dist/bench, so a second run measures only what is
 missing or has failed. A table is written once all its parts have a result.
@@ -152,7 +152,7 @@ def main(argv: list[str]) -> int:
     try:
         earlier = commits_since(document.ROOT, options.since) if options.since else []
         # What this command writes must not make a new version of the code.
-        version = version_of(document.ROOT, ignored=("docs", *document.FILES))
+        version = version_of(document.ROOT, ignored=("docs", document.PICTURES, *document.FILES))
     except GitError as error:
         parser.error(f"the results cannot be kept by commit: {error}")
     directory = DIRECTORY / "trial" if options.trial else DIRECTORY

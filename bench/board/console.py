@@ -183,7 +183,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     )
     parser.add_argument("--seconds", type=int, default=SECONDS, help=f"of each busy span (default {SECONDS})")
     parser.add_argument("--kills", type=int, default=KILLS, help=f"of leaders (default {KILLS})")
-    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
     options = parser.parse_args(argv)
     if min(options.rounds, options.seconds, options.kills) < 1:
         parser.error("--rounds, --seconds and --kills must be 1 or more")

@@ -216,7 +216,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--memory-limit", type=int, default=small_server.LIMIT_MB, metavar="MB", help="for small-server (default %(default)s)"
     )
-    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
     options = parser.parse_args(argv)
     if not 0 < options.posts[0] < options.posts[1]:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")

@@ -52,7 +52,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests of each kind (default {ROUNDS})")
     parser.add_argument("--only", choices=("requests", "purge"), help="measure this alone, and write nothing")
     parser.add_argument("--verify", action="store_true", help="run ./board verify after the purge")
-    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
     options = parser.parse_args(argv)
     if min(options.posts, options.rounds) < 1:
         parser.error("--posts and --rounds must be at least 1")

@@ -1,7 +1,7 @@
 """Lists the broker measurements of `./board bench` by their names for `--only`, in the order in which they run.
 
 Each function here gets fresh or warmed-up brokers from its `Side`, calls the module that does the measuring, and returns the
-named results (figures). docs/benchmark-details.md describes each measurement.
+named results (figures). bench/METHOD.md describes each measurement.
 """
 
 import argparse

@@ -24,7 +24,7 @@ TITLES = {1: "One broker", 3: "Three brokers", HOSTS: "Separate hosts"}
 def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
-        description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of docs/benchmarks.md; "
+        description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of bench/RESULTS.md; "
         "see also `./board bench PART`, with pages, size, console, tasks, since, image.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
@@ -45,8 +45,8 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=6.0, help="of single records per round and side (default 6)")
     parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
     parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
-    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in the docs")
-    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in bench/RESULTS.md")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
     options = parser.parse_args(argv)
     options.setup, options.brokers = (HOSTS, 3) if options.hosts else (options.brokers, options.brokers)
     if unavailable := [name for name in options.only if options.setup not in MEASUREMENTS[name].setups]:

@@ -1,8 +1,8 @@
 """Writes benchmark results into the documentation, whose text is otherwise written by hand.
 
-A run replaces the table of its section in docs/benchmarks.md, and records itself in the table "Runs" of
-docs/benchmark-details.md. The page is shorter than the printed table: see `_page_row` and `_without_minor_rows`. The section
-"Missed goals" and the figures of the READMEs are derived from the tables after each change.
+A run replaces the table of its section in bench/RESULTS.md, and records itself in the table "Runs" of bench/METHOD.md. The page
+is shorter than the printed table: see `_page_row` and `_without_minor_rows`. The section "Missed goals", the tables of the page
+for users and the figures of the READMEs are derived from the tables after each change.
 """
 
 import os
@@ -14,13 +14,14 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bench.report import headlines
-from bench.report.table import LONGEST_WAIT
+from bench.report import headlines, summary
+from bench.report.table import LONGEST_WAIT, number
 
 ROOT = Path(__file__).resolve().parents[2]
-RESULTS, METHOD = "docs/benchmarks.md", "docs/benchmark-details.md"
-# The files that a run changes.
-FILES = (RESULTS, METHOD, *headlines.READMES)
+RESULTS, METHOD, SUMMARY = "bench/RESULTS.md", "bench/METHOD.md", "docs/benchmarks.md"
+# The pages that a run changes, and the directory of its plots.
+FILES = (RESULTS, METHOD, SUMMARY, *headlines.READMES)
+PICTURES = "bench/pictures"
 PROCESS_MEMORY = re.compile(r"memory of [a-z0-9-]+( worker| jobs)?, MB")
 # A section has a table, or until its first run a paragraph that says so.
 TABLE = r"(?:\|.*\n)+|Not measured yet.*\n(?:.+\n)*"
@@ -44,8 +45,8 @@ class Manual:
 
     def copy(self, root: Path) -> "Manual":
         """Copy the files that a run changes to another place."""
-        (root / "docs").mkdir(parents=True, exist_ok=True)
         for name in FILES:
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(self.root / name, root / name)
         return Manual(root)
 
@@ -67,10 +68,10 @@ class Manual:
         self.derive()
 
     def replace_pictures(self, title: str, pictures: Mapping[str, tuple[str, bytes]]) -> None:
-        """Write pictures, each a description and an SVG by its path below docs/, and show them in the section `title`."""
+        """Write pictures, each a description and an SVG by its path below bench/, and show them in the section `title`."""
         for path, (_, content) in pictures.items():
-            (self.root / "docs" / path).parent.mkdir(exist_ok=True)
-            (self.root / "docs" / path).write_bytes(content)
+            (self.root / "bench" / path).parent.mkdir(exist_ok=True)
+            (self.root / "bench" / path).write_bytes(content)
         links = "".join(f"![{description}]({path})\n" for path, (description, _) in pictures.items())
         self._replace(RESULTS, title, rf"(?:!\[.*\n)+|{TABLE}", links)
 
@@ -79,7 +80,7 @@ class Manual:
         return _cells(self._find(file, title, TABLE)[1])
 
     def derive(self) -> None:
-        """Write the list of missed goals, and the figures of the READMEs."""
+        """Write the list of missed goals, the tables of the page for users, and the figures of the READMEs."""
         sections = re.findall(r"(?m)^## (.+)\n((?:(?!## ).*\n)*)", (self.root / RESULTS).read_text("utf-8"))
         tables = {title: _cells(text) for title, text in sections}
         items = []
@@ -89,6 +90,8 @@ class Manual:
                 items.append(f"- [{title}](#{_anchor(title)})\n")
                 items += [f"    - {name}{'' if mark == 'missed' else f' ({mark})'}\n" for name, mark in marked]
         self._replace(RESULTS, "Missed goals", r"(?: *- .*\n)+", "".join(items) or "- None.\n")
+        for title in summary.SECTIONS:
+            self._replace(SUMMARY, title, TABLE, summary.markdown(title, tables))
         for name in headlines.READMES:
             path = self.root / name
             path.write_text(headlines.updated(path.read_text("utf-8"), tables), "utf-8")
@@ -138,5 +141,5 @@ def _page_row(printed: Row) -> Row:
 def _without_minor_rows(rows: list[Row]) -> list[Row]:
     """Leave out the memory of single processes, and all longest waits but the worst."""
     waits = [row for row in rows if row[0].startswith(LONGEST_WAIT) and row[1] != "failed"]
-    worst = max(waits, key=lambda row: float(row[1].split()[0].replace(",", "")), default=None)
+    worst = max(waits, key=lambda row: number(row[1].split()[0]), default=None)
     return [row for row in rows if not PROCESS_MEMORY.fullmatch(row[0]) and (row not in waits or row is worst)]

@@ -1,12 +1,15 @@
-"""Copies the headline figures from the tables of docs/benchmarks.md into the READMEs, rounded further."""
+"""Copies the headline figures from the tables of bench/RESULTS.md into the READMEs, rounded further."""
 
 import re
 from collections.abc import Mapping, Sequence
 
+from bench.report.table import number
+
 READMES = ("README.md", "README.ko.md")
+KILLED = ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement")
 # For each row of a README's table, its rows under "Three brokers". The largest of their values, or worst cases, is shown.
 ROWS = (
-    ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement"),
+    KILLED,
     ("leader stopped (SIGSTOP), s without acknowledgement",),
     ("memory idle, MB",),
     ("every record checked, produce 1 kB, MB/s",),
@@ -29,14 +32,16 @@ def updated(readme: str, tables: Tables) -> str:
     for line, names in zip(section[2].splitlines(), ROWS, strict=True):
         _, label, *cells, _ = line.split("|")
         for column, cell in enumerate(cells):
-            if (value := _value(tables.get("Three brokers", ()), names, column + 1)) is not None:
+            if printed := figure(tables.get("Three brokers", ()), names, column + 1):
+                value = number(printed)
                 cells[column] = NUMBER.sub(f"{value:,.0f}" if value >= 10 else f"{value:.2g}", cell, count=1)
         lines.append(f"|{label}|{'|'.join(cells)}|\n")
-    memory = _value(tables.get("Pages", ()), (MEMORY,), 1)
-    megabytes = section[4] if memory is None else round(memory / MEMORY_STEP_MB) * MEMORY_STEP_MB
+    memory = figure(tables.get("Pages", ()), (MEMORY,), 1)
+    megabytes = section[4] if memory is None else round(number(memory) / MEMORY_STEP_MB) * MEMORY_STEP_MB
     return f"{readme[: section.end(1)]}{''.join(lines)}{section[3]}{megabytes}{readme[section.end() :]}"
 
 
-def _value(rows: Sequence[Sequence[str]], names: Sequence[str], column: int) -> float | None:
-    numbers = [NUMBER.match(row[column].rpartition("worst ")[2]) for row in rows if row[0] in names]
-    return max((float(number[0].replace(",", "")) for number in numbers if number), default=None)
+def figure(rows: Sequence[Sequence[str]], names: Sequence[str], column: int) -> str | None:
+    """Return the largest value or worst case in a column of the named rows, as it is printed, or None if they have no number."""
+    matches = [NUMBER.match(row[column].rpartition("worst ")[2]) for row in rows if row[0] in names]
+    return max((match[0] for match in matches if match), key=number, default=None)

@@ -1,14 +1,14 @@
 """Turns the figures of the broker benchmarks into table rows with medians, quartiles, ratios and verdicts.
 
 A figure is a named result of a measurement, such as "produce 1 kB, MB/s". This module also defines the goals (bounds) that the
-figures must meet.
+figures must meet. A ratio and its verdict are computed from the two medians as they are printed, so that a reader can check them.
 """
 
 import statistics
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, product
+from itertools import chain, count, product
 
 from board_cli.terminal import Terminal, plain_table
 from rich.text import Text
@@ -22,7 +22,7 @@ FLOOR, EARLIER = "the floor", "7c3e7dc"
 Setup = int | str
 HOSTS, TASKS = "hosts", "tasks"
 HEADER = ("metric", OURS, THEIRS, "ratio", "bound", "verdict")
-BASELINE_HEADER = ("metric", "baseline", "its value", "ratio", "bound", "verdict")
+BASELINE_HEADER = ("metric", OURS, "baseline", "ratio", "bound", "verdict")
 MISSED, FAILED, NOT_RUN = "MISSED", "FAILED", "not run"
 REASON_LENGTH = PRINTED_WIDTH = 160
 Figures = dict[str, float]
@@ -201,11 +201,11 @@ def baseline_rows(by_setup: Mapping[Setup, Results]) -> list[Row]:
             for name, limit in BASELINES[baseline].items():
                 ours, theirs = sides[OURS].values(name), sides.get(baseline, Outcome()).values(name)
                 if ours and theirs:
-                    found = ratios(ours, theirs)
-                    holds = limit is None or statistics.median(found) <= limit
+                    ratio, cell = _compare(ours, theirs, limit)
+                    holds = limit is None or ratio <= limit
                     goal = ("", "") if limit is None else (f"must <= {limit:g} x", "holds" if holds else MISSED)
                     brokers = "one broker" if setup == 1 else "three brokers"
-                    table_rows.append((f"{brokers}, {name}", baseline, spread(theirs), spread(found), *goal))
+                    table_rows.append((f"{brokers} against {baseline}, {name}", spread(ours), spread(theirs), cell, *goal))
     return table_rows
 
 
@@ -225,11 +225,21 @@ def _row(name: str, ours: Outcome, theirs: Outcome, setup: Setup) -> Row:
     left = spread(our_values, worst=name in WORST)
     if not their_values:
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, setup)
-    found = ratios(our_values, their_values)
+    ratio, cell = _compare(our_values, their_values, BOUNDS[setup][name][1] if name in BOUNDS[setup] else None)
     right = spread(their_values, worst=name in WORST)
     # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
-    ratio = "-" if name in ABSOLUTE[setup] or name in WITHOUT_RATIO else spread(found)
-    return name, left, right, ratio, *verdict(name, shown, statistics.median(found), setup)
+    has_ratio = name not in ABSOLUTE[setup] and name not in WITHOUT_RATIO
+    return name, left, right, cell if has_ratio else "-", *verdict(name, shown, ratio, setup)
+
+
+def _compare(our_values: Sequence[float], their_values: Sequence[float], limit: float | None) -> tuple[float, str]:
+    """Return the ratio of the printed medians, and its cell. That adds the quartiles of the rounds' ratios, to show the noise."""
+    ratio = quotient(rounded(statistics.median(our_values)), rounded(statistics.median(their_values)))
+    cell, of_rounds = printed_ratio(ratio, limit), ratios(our_values, their_values)
+    if len(of_rounds) > 1:
+        low, _, high = statistics.quantiles(of_rounds, n=4, method="inclusive")
+        cell += f" (rounds: {rounded(low)} to {rounded(high)})"
+    return ratio, cell
 
 
 def _failed(outcome: Outcome) -> str:
@@ -242,6 +252,22 @@ def ratios(our_values: Sequence[float], their_values: Sequence[float]) -> list[f
     if len(our_values) == len(their_values):
         return [a / b if b else float("inf") for a, b in zip(our_values, their_values, strict=True)]
     return ratios([statistics.median(our_values)], [statistics.median(their_values)])
+
+
+def number(printed: str) -> float:
+    """Return the value of a printed number, such as "1,140"."""
+    return float(printed.replace(",", ""))
+
+
+def quotient(ours: str, theirs: str) -> float:
+    """Divide two printed numbers. The error of binary fractions is rounded away, or 0.56 / 0.70 would exceed a limit of 0.8."""
+    return round(number(ours) / number(theirs), 9) if number(theirs) else float("inf")
+
+
+def printed_ratio(ratio: float, limit: float | None) -> str:
+    """Format a ratio, with more decimals if it would otherwise look equal to a limit from which it differs."""
+    texts = chain([rounded(ratio)], (f"{ratio:.{decimals}f}" for decimals in count(3)))
+    return next(text for text in texts if ratio == limit or number(text) != limit)
 
 
 def rounded(value: float) -> str:

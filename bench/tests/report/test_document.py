@@ -5,6 +5,7 @@ those rows was measured. An input row is (metric, median, range, bound, verdict)
 ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
 """
 
+import re
 from pathlib import Path
 
 import pytest
@@ -94,7 +95,7 @@ def test_pictures_replace_the_note_and_then_earlier_pictures(manual: Manual) -> 
     for name in ("first", "second"):
         manual.replace_pictures("New", {f"pictures/{name}.svg": (name, b"<svg/>")})
     assert f"{AFTER}![second](pictures/second.svg)\n{MISSED_GOALS}" in text(manual.root)
-    assert text(manual.root, "docs/pictures/second.svg") == "<svg/>"
+    assert text(manual.root, "bench/pictures/second.svg") == "<svg/>"
 
 
 def test_missed_goals_list_the_marked_rows_of_all_tables(manual: Manual) -> None:
@@ -115,6 +116,18 @@ def test_new_results_change_the_figures_of_both_readmes(real_manual: Manual) -> 
     assert "| 0.34초 | 22초 |" in korean and "150MB" in korean
 
 
-def test_missed_goals_and_headline_figures_of_the_real_pages_are_those_of_the_tables(real_manual: Manual) -> None:
+def test_missed_goals_page_for_users_and_readmes_are_those_of_the_real_tables(real_manual: Manual) -> None:
     real_manual.derive()
     assert {name: text(real_manual.root, name) for name in FILES} == {name: text(ROOT, name) for name in FILES}
+
+
+@pytest.mark.parametrize("title", ["One broker", "Three brokers", "Baselines", "Separate hosts", "Celery"])
+def test_ratios_and_verdicts_of_the_real_tables_follow_from_their_values(title: str) -> None:
+    compared = [row for row in Manual().rows(title) if row[3] != "-"]
+    assert compared
+    for name, *cells, goal in compared:
+        ours, theirs, ratio = (float(cell.split()[0].replace(",", "")) for cell in cells)
+        assert ratio == pytest.approx(ours / theirs, rel=0.0051, abs=0.0051), name
+        if bound := re.search(r"([≤≥])([\d.]+)×", goal):
+            holds = ratio <= float(bound[2]) if bound[1] == "≤" else ratio >= float(bound[2])
+            assert holds == ("**" not in goal), name

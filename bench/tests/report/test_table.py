@@ -71,10 +71,34 @@ def test_a_row_has_both_sides_and_their_ratio() -> None:
         name,
         "305 (302 to 308)",
         "152 (151 to 154)",
-        "2 (2 to 2)",
+        "2.01 (rounds: 2 to 2)",
         "must >= 1.5 x",
         "holds",
     )
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "ratio", "result"),
+    [
+        ((330, 348, 400), (300, 390, 355), "0.98 (rounds: 1.00 to 1.11)", MISSED),
+        ((280, 324, 330), (322, 300, 340), "1.01 (rounds: 0.92 to 1.03)", "holds"),
+        ((324,), (325,), "0.997", MISSED),
+        ((323.6,), (324.4,), "1", "holds"),
+    ],
+)
+def test_ratio_and_verdict_follow_from_the_printed_medians(
+    ours: tuple[float, ...], theirs: tuple[float, ...], ratio: str, result: str
+) -> None:
+    """In the first two cases, the median of the rounds' ratios would give the opposite verdict."""
+    name = "consume 1 kB, MB/s"
+    (row,) = rows({"throughput": {OURS: outcome(name, *ours), THEIRS: outcome(name, *theirs)}}, 1)
+    assert row[3:] == (ratio, "must >= 1 x", result)
+
+
+def test_ratio_that_equals_its_limit_meets_it() -> None:
+    name = "acknowledged p50, ms"
+    (row,) = rows({"single": {OURS: outcome(name, 0.56), THEIRS: outcome(name, 0.7)}}, 3)
+    assert row[3:] == ("0.80", "must <= 0.8 x", "holds")
 
 
 def test_row_with_an_absolute_bound_has_no_ratio() -> None:
@@ -149,7 +173,7 @@ def test_baselines_get_rows_of_their_own_with_our_ratio_to_them() -> None:
     sides = {OURS: outcome(name, 6), THEIRS: outcome(name, 12)}
     by_setup = {1: {"single": sides | {FLOOR: outcome(name, 2)}}, 3: {"single": sides | {EARLIER: outcome(name, 5)}}}
     assert baseline_rows(by_setup) == [
-        (f"one broker, {name}", FLOOR, "2", "3", "", ""),
-        (f"three brokers, {name}", EARLIER, "5", "1.20", "must <= 1 x", MISSED),
+        (f"one broker against {FLOOR}, {name}", "6", "2", "3", "", ""),
+        (f"three brokers against {EARLIER}, {name}", "6", "5", "1.20", "must <= 1 x", MISSED),
     ]
     assert [row[:4] for row in rows(by_setup[1], 1)] == [(name, "6", "12", "0.50")]

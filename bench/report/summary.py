@@ -1,0 +1,118 @@
+"""Derives the tables of docs/benchmarks.md, the page for users, from the full tables of bench/RESULTS.md.
+
+The page has a few rows in plain words, and no goals. Its values are copied as they are printed, and each ratio is their quotient.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bench.report.headlines import KILLED, Tables, figure
+from bench.report.table import THEIRS, number, quotient, rounded
+
+HIGHER, LOWER = "higher", "lower"
+# A ratio in this range counts as a tie. The page's text names it too.
+LEVEL_FROM, LEVEL_TO = 0.95, 1.05
+NOT_MEASURED = "not measured"
+CHECKED, UNCHECKED = "with the check", "without the check"
+POST_PAGE = "CPU of a member's post page {}, all processes, ms"
+
+
+@dataclass(frozen=True)
+class Line:
+    """A row of the page. It shows the largest value of the rows `metrics` in the full table `table`."""
+
+    label: str
+    better: str
+    table: str
+    metrics: Sequence[str]
+    # The row that has the peer's value, if the full table has no column for the peer.
+    peer_metric: str | None = None
+
+
+def _lines(table: str, *lines: tuple[str, ...]) -> list[Line]:
+    return [Line(label, better, table, metrics) for label, better, *metrics in lines]
+
+
+THREE_BROKERS = _lines(
+    "Three brokers",
+    ("Start, until the first record is acknowledged (s)", LOWER, "start to first acknowledged record, s"),
+    ("Memory of one idle broker (MB)", LOWER, "memory idle, MB"),
+    (f"Writing 1 kB records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 1 kB, MB/s"),
+    (f"Writing 1 kB records, {UNCHECKED} (MB/s)", HIGHER, "produce 1 kB, MB/s"),
+    (f"Writing 100-byte records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 100 B, MB/s"),
+    (f"Time to write a single record, {UNCHECKED} (ms)", LOWER, "acknowledged p50, ms"),
+    (f"Transactions of 100 records from one producer, {UNCHECKED} (per s)", HIGHER, "transactions of 100 records, per s"),
+    ("Reading 1 kB records (MB/s)", HIGHER, "consume 1 kB, MB/s"),
+    ("Pause in writes after `kill -9` of a leader, worst case (s)", LOWER, *KILLED),
+    ("Pause in writes when a leader hangs (s)", LOWER, "leader stopped (SIGSTOP), s without acknowledgement"),
+    ("Moving 2 GB to other brokers (s)", LOWER, "2 GB moved, s"),
+    ("Creating 1,000 partitions (s)", LOWER, "1,000 partitions created, s"),
+)
+ONE_BROKER = _lines(
+    "One broker",
+    (f"Writing 1 kB records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 1 kB, MB/s"),
+    (f"Writing 1 kB records, {UNCHECKED} (MB/s)", HIGHER, "produce 1 kB, MB/s"),
+    (f"Writing 1 kB records over TLS, {UNCHECKED} (MB/s)", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
+    (
+        f"Writing 100-byte records when the client is not the limit, {CHECKED} (MB/s)",
+        HIGHER,
+        "every record checked, produce 100 B encoded in advance, MB/s",
+    ),
+    (f"CPU time to write 100-byte records, {CHECKED} (s per GB)", LOWER, "every record checked, produce 100 B, CPU-s per GB"),
+    (f"Time to write a single record, {UNCHECKED} (ms)", LOWER, "acknowledged p50, ms"),
+    (f"Time to write while 8 producers overload it, p99, {UNCHECKED} (ms)", LOWER, "acknowledged p99 to 8 processes, ms"),
+)
+CELERY = _lines(
+    "Celery",
+    ("Empty tasks that two workers finish (per s)", HIGHER, "tasks/s at prefetch 64"),
+    ("Tasks that one thread sends (per s)", HIGHER, "tasks/s that one thread sends"),
+)
+PAGES = [
+    Line(f"CPU time of {view} (ms)", LOWER, "Pages", [POST_PAGE.format(case)], POST_PAGE.format("in django-machina"))
+    for view, case in (("the first view", "at the first view"), ("a later view", "alone"))
+]
+WHOLE_BOARD = [
+    *_lines(
+        "Pages",
+        ("Memory of all processes after use (MB)", LOWER, "memory of the whole board after use, MB"),
+        ("CPU time while nobody uses it (% of a core)", LOWER, "CPU of the idle board, % of a core"),
+    ),
+    *_lines(
+        "A small server",
+        ("Memory that a small server must have free for it (MB)", LOWER, "smallest limit at which no process is killed, MB"),
+    ),
+]
+# The peer and the rows under each heading of the page.
+SECTIONS: dict[str, tuple[str | None, list[Line]]] = {
+    "Three brokers": (THEIRS, THREE_BROKERS),
+    "One broker": (THEIRS, ONE_BROKER),
+    "Celery": ("Valkey", CELERY),
+    "A post's page": ("django-machina", PAGES),
+    "The whole board": (None, WHOLE_BOARD),
+}
+
+
+def markdown(title: str, tables: Tables) -> str:
+    """Return the table for the heading `title`. A value that the full tables lack is shown as not measured."""
+    peer, lines = SECTIONS[title]
+    header, alignment = ["what is measured", "better", "ours"], "|---|---|---:|"
+    if peer:
+        header, alignment = [*header, peer, "ratio", "we are"], f"{alignment}---:|---:|---|"
+    head, *body = (f"| {' | '.join(row)} |\n" for row in [header, *(_row(line, tables)[: len(header)] for line in lines)])
+    return f"{head}{alignment}\n{''.join(body)}"
+
+
+def _row(line: Line, tables: Tables) -> list[str]:
+    rows = tables.get(line.table, ())
+    ours = figure(rows, line.metrics, 1)
+    theirs = figure(rows, [line.peer_metric], 1) if line.peer_metric else figure(rows, line.metrics, 2)
+    if ours is None or theirs is None:
+        return [line.label, line.better, ours or NOT_MEASURED, theirs or NOT_MEASURED, "-", "-"]
+    ratio = rounded(quotient(ours, theirs))
+    return [line.label, line.better, ours, theirs, ratio, _standing(number(ratio), line.better)]
+
+
+def _standing(ratio: float, better: str) -> str:
+    if LEVEL_FROM <= ratio <= LEVEL_TO:
+        return "level"
+    return "ahead" if (ratio > 1) == (better == HIGHER) else "**behind**"
