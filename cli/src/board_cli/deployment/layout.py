@@ -31,7 +31,7 @@ ADDED_PORT_OFFSET = 1110
 BROKERS = 3  # The default number of brokers, and the replication factor from that number on.
 MIN_ISR = 2
 VALKEY_PORT_OFFSET = 6
-# The memory limit of Valkey, which holds the read models: enough for about 780,000 posts as short as the sample ones.
+# The memory limit of Valkey, which holds the read models. docs/commands.md says for how many posts it is enough.
 VALKEY_MAXMEMORY = "1gb"
 HEALTH_PORT_OFFSET = 10
 # The port of the supervisor's HTTP API. Valkey has no health port, so that offset is free.
