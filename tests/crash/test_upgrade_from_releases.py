@@ -12,17 +12,27 @@ from contextlib import ExitStack
 import pytest
 from crash.chaos_check import directory_problems
 from crash.mixed_load import SETTINGS, MixedLoad, run
-from peers.earlier import unpack
+from peers.earlier import commit_of, unpack
 from tinykraft.testing import Cluster
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
-
-
-@pytest.mark.parametrize(
-    "release", ["97e3bcb6", "0c6841d5", "2446bea8", "b666e76e", "c7c52665", "7f84d1ba", "6741810c", "07838f83", "dfb49c31"]
+# Commits and tags, oldest first. `./board release` adds to them.
+RELEASES = (
+    "97e3bcb6",
+    "0c6841d5",
+    "2446bea8",
+    "b666e76e",
+    "c7c52665",
+    "7f84d1ba",
+    "6741810c",
+    "07838f83",
+    "dfb49c31",
 )
+
+
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_cluster_of_two_releases_replicates_and_moves_replicas(release, tmp_path):
-    earlier = unpack(release, tmp_path)
+    earlier = unpack(commit_of(release), tmp_path)
     with ExitStack() as stack:
         with earlier():
             cluster = stack.enter_context(Cluster(3, SETTINGS, tmp_path))

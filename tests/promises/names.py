@@ -1,10 +1,9 @@
 """Lists the import paths of a release, and finds those that a checkout no longer has.
 
 `surface` pins the documented API with its signatures. This list is wider and shallower: every module, the public names that it
-defines or re-exports, and the public members and fields of its classes, so that a move or a rename cannot forget its alias. To
-write the list of a release:
+defines or re-exports, and the public members and fields of its classes, so that a move or a rename cannot forget its alias.
 
-    .venv/bin/python tests/promises/names.py ../release > tests/promises/testdata/names-COMMIT.json
+`./board release` runs `names.py CHECKOUT PYTHON`, which prints the list of a release.
 """
 
 import ast
@@ -64,7 +63,7 @@ def released() -> dict[str, Names]:
     """Return the names of all releases, by the process that imports them."""
     found: dict[str, Names] = {}
     for path in sorted(Path(__file__).with_name("testdata").glob("names-*.json")):
-        for process, names in json.loads(path.read_text() or "{}").items():  # the shell has just emptied the new list
+        for process, names in json.loads(path.read_text()).items():
             for module, listed in names.items():
                 found.setdefault(process, {}).setdefault(module, []).extend(listed)
     return found
@@ -115,11 +114,11 @@ def report() -> None:
     print(json.dumps(errors))
 
 
-def main(release: Path) -> None:
+def main(release: Path, python: str) -> None:
     """Print what the release adds to the lists of earlier ones, except for modules that cannot be imported on their own."""
     blocks = []
     for process, names in names_in(release).items():
-        failed = missing(release, str(release / ".venv/bin/python"), process, names)
+        failed = missing(release, python, process, names)
         earlier, rows = released().get(process, {}), []
         for module, listed in names.items():
             added = [name for name in listed if f"{module}:{name}" not in failed and name not in earlier.get(module, ())]
@@ -131,4 +130,4 @@ def main(release: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve())
+    main(Path(sys.argv[1]).resolve(), sys.argv[2])

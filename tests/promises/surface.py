@@ -1,10 +1,7 @@
-"""The public surface of a checkout, and whether it keeps what a release promised. It also writes the snapshot of a release:
+"""The public surface of a checkout, and whether it keeps what a release promised.
 
-    git worktree add ../release COMMIT && ../release/board test tidy    # installs that release, with pytest
-    .venv/bin/python tests/promises/surface.py ../release > tests/promises/testdata/surface-COMMIT.json
-
-Add the commit to RELEASES afterwards. A committed snapshot is never changed: a later release adds its own, which has only the
-entries that are new or different.
+`./board release` runs `surface.py CHECKOUT PYTHON`, which prints the snapshot of a release, and adds that release to RELEASES.
+A committed snapshot is never changed: a later release adds its own, which has only the entries that are new or different.
 """
 
 import ast
@@ -23,7 +20,7 @@ import yaml
 Facts = dict[str, Any]
 Surface = dict[str, Facts]
 PROBES = Path(__file__).with_name("probes.py").resolve()
-# The releases that have a snapshot, oldest first.
+# The releases that have a snapshot, by commit or tag, oldest first.
 RELEASES = (
     "7c3e7dc",
     "b15402b5",
@@ -180,8 +177,7 @@ def breaks(snapshot: Surface, today: Surface) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    release = Path(sys.argv[1]).resolve()
-    entries = surface_of(release, str(release / ".venv/bin/python"), own=True)
+    entries = surface_of(Path(sys.argv[1]).resolve(), sys.argv[2], own=True)
     earlier = promised()[RELEASES[-1]]
     rows = [f"{json.dumps(key)}: {json.dumps(facts)}" for key, facts in entries.items() if earlier.get(key) != facts]
     print("{\n" + ",\n".join(rows) + "\n}")

@@ -32,7 +32,8 @@ pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
 # Format 1 passes through all migrations, format 7 has data in every service, and the last is the newest.
 # The others are left to the soak, and so is the newest on PostgreSQL, where it needs the fewest migrations.
-FIRST = ("format-1", "format-7", "format-14")
+NEWEST = max(int(path.stem.split("-")[1]) for path in TESTDATA.glob("format-*.json"))
+FIRST = ("format-1", "format-7", f"format-{NEWEST}")
 FORMATS = [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))]
 Json = dict[str, Any]
 

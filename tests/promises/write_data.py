@@ -1,5 +1,7 @@
 """Lets a release write the fixture of its data format, for `test_data`. A committed fixture is never written again.
 
+`./board release` runs this for a new format. For another commit, or for a second fixture of a format:
+
     git worktree add ../release COMMIT && ../release/board --help    # installs that release
     PYTHONPATH=tests:tests/support .venv/bin/python -m promises.write_data ../release FORMAT
 

@@ -46,7 +46,7 @@ COMMAND_GROUPS = {
     "data": ("backup", "restore", "import", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
-    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", *EDITING_COMMANDS),
+    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", "release", *EDITING_COMMANDS),
 }
 
 
@@ -136,6 +136,7 @@ def build_parser() -> argparse.ArgumentParser:
         ("pictures", "Take a picture of every page of the running board."),
         ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
+        ("release", "Set the version, write the snapshots of the release, commit, and create the tag."),
     ):
         commands.add_parser(name, description=help_text, add_help=name == "check")
         summaries[name] = help_text + needs
@@ -291,6 +292,7 @@ SCRIPTS = {
     "pictures": "tools/pictures.py",
     "docs": "tools/docs.py",
     "page": "playground/build.py",
+    "release": "tools/release.py",
 }
 
 

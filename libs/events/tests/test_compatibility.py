@@ -4,8 +4,8 @@ Today's consumers read events that a release wrote into the log, and a released 
 Each validates the fields that it knows against its own schema. So a field may become neither narrower nor wider, and the only
 compatible change is a new optional field. Anything else needs a new version with an upcaster.
 
-`released/` has the schemas and samples of each release that changed any. A file there is never edited. To write that of a new
-release: `python libs/events/tests/test_compatibility.py > libs/events/tests/released/RELEASE.json`.
+`released/` has the schemas and samples of each release that changed any. A file there is never edited. `./board release` adds the
+next one, which this file prints when it is run as a script.
 """
 
 import json
