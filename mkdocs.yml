@@ -102,6 +102,7 @@ nav:
       - Upgrading: docs/upgrading.md
       - Upgrading from 0.1.0: docs/upgrading-from-0.1.md
       - Changelog: CHANGELOG.md
+      - Security policy: SECURITY.md
       - Kubernetes: docs/kubernetes.md
       - Several replicas: docs/replicas.md
       - Uploads in S3: docs/uploads.md
