@@ -36,6 +36,7 @@ RELEASES = (
     "6741810c",
     "07838f83",
     "dfb49c31",
+    "76574597",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
