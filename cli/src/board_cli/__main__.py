@@ -161,7 +161,7 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     up.add_argument(
-        "--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers to begin with (default {BROKERS})"
+        "--brokers", type=int, choices=(1, BROKERS), help=f"brokers to begin with (default {BROKERS}; 1 for a low-memory club)"
     )
     up.add_argument(
         "--secure",

@@ -110,7 +110,7 @@ def test_data_directory_for_another_number_of_brokers_is_rejected(tmp_path: Path
     monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
     (tmp_path / "broker").mkdir()
     with pytest.raises(CliError, match=r"is of a board with 1 broker; run it as such with ./board up --brokers 1"):
-        up.run(build_parser().parse_args(["up", "--data", str(tmp_path), "--detach"]))
+        up.run(build_parser().parse_args(["up", "--data", str(tmp_path), "--detach", "--brokers", "3"]))
 
 
 @pytest.mark.parametrize("value", ["", "kafka:9092", "a:1,b:2", "127.0.0.1:39092"])

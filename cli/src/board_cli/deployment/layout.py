@@ -375,6 +375,9 @@ class Layout:
             replicas = str(BROKERS)
             overrides |= {"default.replication.factor": replicas, "offsets.topic.replication.factor": replicas}
             overrides["min.insync.replicas"] = str(MIN_ISR)
+        if self.brokers == 1:
+            # The default of all topics, including internal and existing ones. It stays when brokers are added (ADR 0146).
+            overrides["log.flush.interval.messages"] = "1"
         if self.secure:
             overrides |= {"inter.broker.listener.name": PROTOCOL, **self.secrets.broker_settings((PROTOCOL, "CONTROLLER"))}
         return overrides

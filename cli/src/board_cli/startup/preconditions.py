@@ -54,7 +54,7 @@ def _check_owner(layout: Layout) -> None:
     for brokers in (1, BROKERS):  # A board begins with one broker or with three, and their directories are named differently.
         variant = Layout(layout.data, brokers=brokers)
         directories |= {layout.data / variant.broker_name(broker_id) for broker_id in variant.broker_ids}
-    files = (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE)
+    files = (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE, layout.data / f"{CLUSTER_FILE}.tmp")
     for path in sorted(layout.data.iterdir()):
         if path not in files and not (path in directories and path.is_dir()):
             raise CliError(

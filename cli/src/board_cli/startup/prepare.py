@@ -12,9 +12,10 @@ from typing import TypeVar
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, ResourceType, TopicDescription
 
-from board_cli.deployment import kafka_clients
+from board_cli.deployment import broker_count, kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, TOPICS, dead_letter_topics
 from board_cli.startup import partition_recovery, partitions
@@ -238,7 +239,7 @@ def check_cluster(layout: Layout) -> None:
         raise CliError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
     path = layout.data / CLUSTER_FILE
     if not path.exists() or layout.republish_marker.exists():
-        path.write_text(cluster_id + "\n")
+        write_atomically(path, cluster_id + "\n")
     stored_id = path.read_text().strip()
     if stored_id != cluster_id:
         raise CliError(
@@ -246,9 +247,11 @@ def check_cluster(layout: Layout) -> None:
             f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
             f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
         )
+    if not layout.external_broker and layout.brokers == 1 and not (layout.data / broker_count.SINGLE_FILE).exists():
+        write_atomically(layout.data / broker_count.SINGLE_FILE, "")
     if not layout.external_broker and not layout.cluster_id_file.exists():
         # With this file, a single broker that loses its directory comes back with the same cluster id, as three brokers do.
-        layout.cluster_id_file.write_text(cluster_id + "\n")
+        write_atomically(layout.cluster_id_file, cluster_id + "\n")
 
 
 def spread_leaders(layout: Layout, check: Check) -> None:

@@ -1,10 +1,10 @@
-"""Creates the cluster's id, the token keys and the database tables in the data directory. Each step is idempotent."""
+"""Creates the cluster's id, the token keys and the tables in the data directory, and prepares recovery. All is idempotent."""
 
 import base64
 import tempfile
 import uuid
 
-from board_cli.deployment.layout import Layout
+from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.errors import CliError
 from board_cli.processes.activity import wait_for_exit
 from board_cli.processes.child import LOG_TAIL_LINES
@@ -13,6 +13,7 @@ from board_cli.services import SERVICES, Service
 from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
 
 MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
+ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
 
 
 def name_cluster(layout: Layout) -> None:
@@ -20,6 +21,20 @@ def name_cluster(layout: Layout) -> None:
     if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
         cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         layout.cluster_id_file.write_text(cluster_id + "\n")
+
+
+def prepare_recovery(layout: Layout) -> None:
+    """Let Valkey and the brokers start on damaged files. None of them may be running."""
+    # Valkey accepts an append-only file that is cut short, but not the zeros that a power cut can leave at its end.
+    for path in layout.data.glob("valkey/appendonlydir/*.incr.aof"):
+        with path.open("r+b") as file:
+            tail_start = file.seek(max(0, path.stat().st_size - ZEROS_BYTES_MAX))
+            file.truncate(tail_start + len(file.read().rstrip(b"\0")))
+    # Without these two files a broker checks every batch, and cuts a log at the damage, which the services then report.
+    if layout.low_memory and len(layout.broker_ids) < BROKERS:  # A large server's log may be too long for that.
+        for directory in map(layout.broker_directory, layout.broker_ids):
+            (directory / ".kafka_cleanshutdown").unlink(missing_ok=True)
+            (directory / "recovery-point-offset-checkpoint").unlink(missing_ok=True)
 
 
 def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:

@@ -128,6 +128,7 @@ class Supervisor:
         check_ports(self.layout)
         self._security.prepare()  # Writes the secrets of a secured board.
         stores.name_cluster(self.layout)
+        stores.prepare_recovery(self.layout)
         quorum_addresses.before_start(self.layout)
         self._membership = self.layout.membership
         first_location.note(self.layout.data, self.layout.port_base)  # Lets a later start recognise a copied directory.
