@@ -1,4 +1,4 @@
-"""Part of `./board bench pages`: uses a whole board under the memory limit of the smallest rented server.
+"""Part of `./board bench pages`: uses a new club's board under the memory limit of the smallest rented server.
 
 The board and its commands (seed, backup, purge) run in one control group without swap. The members are threads of this process,
 outside the group. They use the pages and forms as a browser without JavaScript does, and also keep a live stream open.
@@ -21,29 +21,31 @@ from board_cli.terminal import Terminal
 from photos import encoded, exif
 from PIL import Image
 from running_board import EmbeddedBoard
+from small_club import SmallClub
 
 from bench.board.pages_post import TIMEOUT_SECONDS, member_session
 from bench.harness.cgroup import MemoryGroup, memory_group
-from bench.harness.usage import proportional_mb
+from bench.harness.usage import cpu_seconds, proportional_mb
 from bench.report.table import Figures
 
 TITLE = "A small server"
 LIMIT_MB, MEMBERS = 512, 20
 # A member's mean pause between two actions, and the length of the use before and after the commands.
 PAUSE_SECONDS, USE_SECONDS = 2.0, 15
-SETTLE_SECONDS = 25
+# The time until all processes are idle, and the length of the idle sample, which is a multiple of most polling intervals.
+SETTLE_SECONDS, IDLE_SECONDS = 25, 24
 PHOTO_PIXELS = (4000, 3000)
 STEP_MB, STEPS_MAX = 64, 4
 # When the web service is killed, hundreds of requests fail for the same reason.
 FAILURES_SHOWN = 3
 LIMIT = "smallest limit at which no process is killed, MB"
 FAILED_REQUESTS, FAILED_COMMANDS = "failed requests", "failed commands"
-MEMORY = "memory afterwards, MB"
-BOUNDS = {LIMIT: LIMIT_MB, FAILED_REQUESTS: 0, FAILED_COMMANDS: 0, MEMORY: 450}
+MEMORY, IDLE = "memory afterwards, MB", "idle CPU afterwards, % of a core"
+BOUNDS = {LIMIT: LIMIT_MB, FAILED_REQUESTS: 0, FAILED_COMMANDS: 0, MEMORY: 400, IDLE: 1.5}
 
 
-class ConfinedBoard(EmbeddedBoard):
-    """A board whose commands, including `up`, run in a control group."""
+class ConfinedBoard(SmallClub):
+    """A club whose commands run in a control group. `up` chooses the mode and the number of brokers by the group's limit."""
 
     def __init__(self, data: Path, group: MemoryGroup) -> None:
         super().__init__(data)
@@ -189,6 +191,12 @@ def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
     return {FAILED_REQUESTS: len(failed_requests), FAILED_COMMANDS: len(failures), "requests": sent}
 
 
+def idle_percent(pids: list[int]) -> float:
+    before = cpu_seconds(pids)
+    time.sleep(IDLE_SECONDS)
+    return (cpu_seconds(pids) - before) / IDLE_SECONDS * 100
+
+
 def measure(limit_mb: int) -> Figures:
     """Raise the limit from `limit_mb` until the board fits, and return those figures. Raises NotRun without control groups."""
     *smaller_limits, largest_limit = (limit_mb + step * STEP_MB for step in range(STEPS_MAX))
@@ -213,6 +221,7 @@ def _measure_under(limit_mb: int) -> Figures:
             figures = use(board, group)
             assert not group.kills(), "the run ended"
             figures[MEMORY] = sum(map(proportional_mb, group.pids()))
+            figures[IDLE] = idle_percent(group.pids())
             return {LIMIT: limit_mb} | figures | {"peak of anonymous memory, MB": max(group.peaks_mb)}
         except (AssertionError, requests.RequestException) as error:
             raise AssertionError(f"{group.kills()} processes were killed for memory, and then: {error}") from error
