@@ -2,7 +2,6 @@
 
 import pytest
 from article import selectors, services
-from article.models import Article
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from servicekit.rest.identity import Caller
@@ -42,8 +41,12 @@ def test_a_list_is_one_query(count: int) -> None:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_list_is_read_from_the_index_of_its_board(database: object) -> None:
     """This runs only on SQLite, because PostgreSQL would not use an index for an empty table."""
-    plan = Article.objects.filter(board_id=1, id__lt=100).order_by("-id")[:20].explain()
-    assert "article_board" in plan
+    with CaptureQueriesContext(connection) as queries:
+        selectors.article_list(board_id=1, before_id=100, limit=20)
+    (query,) = queries
+    with connection.cursor() as cursor:
+        plan = "\n".join(row[-1] for row in cursor.execute(f"EXPLAIN QUERY PLAN {query['sql']}").fetchall())
+    assert "USING INDEX article_board (board_id=? AND id<?)" in plan
     assert "TEMP B-TREE" not in plan  # No separate sorting step is needed.
 
 

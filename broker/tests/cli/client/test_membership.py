@@ -19,6 +19,7 @@ from tinykraft.cli.client.membership import Member, MemberSettings, Rejoin
 from tinykraft.cli.client.offsets import TopicPartition
 from tinykraft.cli.failures import Unavailable
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 
 from ..conftest import Fresh, MakeTopic
 
@@ -143,16 +144,18 @@ def test_offsets_are_committed_in_a_generation(make: Join, cluster: Cluster, top
     assert member.committed() == {(topic, 0): 5}
 
 
-@pytest.mark.full
-def test_removed_member_rejoins_with_a_new_id(make: Join, topic: str) -> None:
+def test_removed_member_rejoins_with_a_new_id(make: Join, cluster: Cluster, group: str, topic: str) -> None:
     member = make()
     member.join({topic})
-    member._member_id = "nobody"
+    (before,) = describe_group(cluster, group).members
+    removal = LeaveGroupRequest(group_id=group, members=[MemberIdentity(member_id=before.member_id)])
+    cluster.coordinator(group).ask(removal, LeaveGroupResponse)
     with pytest.raises(Rejoin):
         member.beat()
-    # The share depends on whether the group still has the member's former id.
-    assert len(member.join({topic})) in (0, 2, 4)
-    assert member.joined
+    assert not member.joined
+    assert member.join({topic}) == [(topic, index) for index in range(4)]
+    (after,) = describe_group(cluster, group).members
+    assert after.member_id != before.member_id
 
 
 def test_static_member_keeps_its_place_after_leave(make: Join, cluster: Cluster, group: str, topic: str) -> None:

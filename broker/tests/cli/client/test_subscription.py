@@ -9,6 +9,7 @@ name. `fresh(prefix)` returns an unused name.
 
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster
@@ -137,15 +138,25 @@ def test_second_member_resumes_where_the_first_stopped(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
     """Offsets are committed before partitions are revoked, so no record is read twice or skipped."""
-    topic = make_topic()
-    produce_numbers(run, topic, 5)
-    first, second = share({topic}), share({topic})
-    assert len(poll_until(first, 5)) == 5
-    first.close()
-    produce_numbers(run, topic, 3)
+    topics = {make_topic(), make_topic()}
+    moved = min(topics)
+    for topic in topics:
+        produce_numbers(run, topic, 5)
+    wanted = set(topics)
+    first, second = share(wanted), share({moved})
+    assert len(poll_until(first, 10)) == 10
+    assert offsets(cluster, group) == []
+    wanted.remove(moved)  # The first member stays in the group, but does not ask for this topic when it joins again.
+    with ThreadPoolExecutor(1) as pool:
+        # Joining blocks until the first member has noticed the rebalance, and joined too.
+        joining = pool.submit(lambda: list(second.poll(1)))
+        wait_until(lambda: list(first.poll(10)) or joining.done(), "the rebalance to end")
+    assert (joining.result(), offsets(cluster, group)) == ([], [5, 5])
+    produce_numbers(run, moved, 3)
     assert poll_until(second, 3) == [b"0", b"1", b"2"]
+    first.close()
     second.close()
-    assert offsets(cluster, group) == [8]
+    assert offsets(cluster, group) == [5, 8]
 
 
 @pytest.mark.full
