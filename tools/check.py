@@ -1,4 +1,7 @@
-"""`./board check`: runs ruff, djade, mypy, import-linter and Django's deployment checks in parallel, with one line for each."""
+"""`./board check`: finds the mistakes that need no running system, in parallel, and prints one line for each step.
+
+It runs ruff, djade, mypy, import-linter, Django's deployment checks, and the tests of the style rules and of the released names.
+"""
 
 import os
 import subprocess
@@ -9,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from board_cli.services import ROOT, SERVICES, Service
+from suites import RELEASED_NAMES, STYLE_RULES
 
 BIN = Path(sys.executable).parent
 PLAIN = (
@@ -61,16 +65,25 @@ def deployment(service: Service) -> Step:
     return Step(f"deployment of services/{service.name} (manage.py check --deploy)", command, environment)
 
 
+def tests(name: str, directory: str, files: tuple[str, ...]) -> Step:
+    command = ("pytest", "-q", "--tb=short", *(f"{directory}/{file}" for file in files))
+    # The caller may have set these for another project.
+    return Step(f"{name} (pytest)", command, {"DJANGO_SETTINGS_MODULE": "", "PYTEST_ADDOPTS": ""})
+
+
 def layers() -> str:
-    """Return the configuration in .importlinter, with the packages of all services filled in."""
-    packages = "".join(f"    {service.package}\n" for service in SERVICES.values())
-    return (ROOT / ".importlinter").read_text("utf-8").replace("    {services}\n", packages)
+    """Return the configuration in .importlinter, with the packages of a user's services added to every list of services."""
+    text, web = (ROOT / ".importlinter").read_text("utf-8"), "    board_web\n"
+    lines = [f"    {service.package}\n" for service in SERVICES.values() if not service.is_built_in]
+    return text.replace(web, web + "".join(lines))
 
 
 STEPS = (
     Step("lint (ruff)", ("ruff", "check", ".")),
     Step("format (ruff)", ("ruff", "format", "--check", ".")),
     Step("format of the templates (djade)", ("djade", "--check", "--target-version", "5.2", *TEMPLATES)),
+    tests("style rules", "tests/tidy", STYLE_RULES),
+    tests("released names", "tests/promises", RELEASED_NAMES),
     Step(f"types of {', '.join(PLAIN)} (mypy --strict)", ("mypy", *PLAIN)),
     *(django_types(path, settings_module) for path, settings_module in DJANGO.items()),
     *(deployment(service) for service in SERVICES.values()),

@@ -71,11 +71,15 @@ DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 # About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
 WEB_PAGES = ("tests/console", "tests/pages")
 
+# `./board check` runs these files of tests/tidy and tests/promises, so their suites leave them out.
+STYLE_RULES = ("test_templates.py", "test_tidy.py")
+RELEASED_NAMES = ("test_names.py",)
+
 # The longest suites come first, so that the parallel runs end at about the same time.
 SUITES = (
     Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
     Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),
-    Suite("tidy", "unit", "tests/tidy", cpu_bound=True),
+    Suite("tidy", "unit", "tests/tidy", cpu_bound=True, without=STYLE_RULES),
     Suite("playground", "unit", "playground/tests", cpu_bound=True),
     Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),
     Suite("events", "unit", "libs/events", cpu_bound=True),
@@ -94,7 +98,7 @@ SUITES = (
     Suite("windows", "windows", "tests/windows", FULL),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
-    Suite("promises", "promises", "tests/promises"),
+    Suite("promises", "promises", "tests/promises", without=RELEASED_NAMES),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     Suite("cli", "unit", "cli/tests", former_names=("demo",)),
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),

@@ -14,6 +14,8 @@ from suites import FULL, QUICK, SOAK, SUITES, TIERS
 
 # Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
 NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium", "minio"})
+# If no collected test is in the chosen tier: the first tier that has one.
+LOWEST_TIER = pytest.StashKey[str]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -48,6 +50,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         (kept if tier_of(item) in wanted else deselected).append(item)
     items[:] = kept
     config.hook.pytest_deselected(items=deselected)
+    if deselected and not kept:
+        config.stash[LOWEST_TIER] = min(map(tier_of, deselected), key=TIERS.index)
+
+
+def pytest_report_collectionfinish(config: pytest.Config) -> list[str]:
+    tier = config.stash.get(LOWEST_TIER, None)
+    return [f"these tests are in a later tier; add --tier={tier}"] if tier else []
 
 
 def pytest_collection_finish() -> None:

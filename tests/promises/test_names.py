@@ -1,6 +1,7 @@
 """Programs keep working: every import path in `testdata/names-*.json` still works, and the board itself uses no alias.
 
-When the first test fails, add a row to the alias table of the distribution (`tinykraft_wire.aliases`). Do not edit a list.
+`./board check` runs this file. When the first test fails, add a row to the alias table of the distribution
+(`tinykraft_wire.aliases`). Do not edit a list.
 """
 
 import ast
@@ -9,12 +10,11 @@ from pathlib import Path
 
 import pytest
 from promises.names import LIBRARIES, missing, names_in, released
+from syntax_trees import statements
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASED = released()
 SOURCES = [path for source in (*ROOT.glob("*/src"), *ROOT.glob("*/*/src")) for path in source.rglob("*.py")]
-
-pytestmark = pytest.mark.full
 
 
 @pytest.mark.parametrize("process", sorted(RELEASED))
@@ -37,11 +37,12 @@ def test_a_list_has_reexported_names_and_fields_without_defaults(tmp_path):
 
 
 def test_the_source_imports_no_former_path():
-    trees = {path: ast.parse(path.read_text("utf-8")) for path in SOURCES}
+    texts = {path: path.read_text("utf-8") for path in SOURCES}
     former = {
         key.value.replace(":", ".")
-        for tree in trees.values()
-        for node in tree.body
+        for text in texts.values()
+        if "ALIASES" in text
+        for node in ast.parse(text).body
         if isinstance(node, ast.Assign | ast.AnnAssign) and isinstance(node.value, ast.Dict)
         if ast.unparse(node.targets[0] if isinstance(node, ast.Assign) else node.target) == "ALIASES"
         for key in node.value.keys
@@ -49,8 +50,8 @@ def test_the_source_imports_no_former_path():
     }
     assert "events.catalog" in former or "events" in former
     used = []
-    for path, tree in trees.items():
-        for node in ast.walk(tree):
+    for path, text in texts.items():
+        for node in statements(ast.parse(text)):
             if isinstance(node, ast.Import | ast.ImportFrom):
                 for one in node.names:
                     parts = [*(getattr(node, "module", None) or "").split("."), *one.name.split(".")]

@@ -8,6 +8,7 @@ import os
 import types
 from pathlib import Path
 
+import check
 import pytest
 import run_tests
 from board_cli.services import ROOT
@@ -262,7 +263,7 @@ def test_two_suites_can_share_a_directory(runner: types.ModuleType, monkeypatch:
     assert counts == {"good": "2", "good.more": "1"}
 
 
-def test_every_test_of_the_repository_belongs_to_one_suite() -> None:
+def test_every_test_of_the_repository_belongs_to_one_suite_or_to_the_checks() -> None:
     """A new directory of tests must not be forgotten; within a suite, every test has a tier."""
     files = []
     for directory, below, names in os.walk(ROOT):
@@ -270,4 +271,5 @@ def test_every_test_of_the_repository_belongs_to_one_suite() -> None:
         below[:] = [name for name in below if not Path(directory, name, "pyvenv.cfg").exists()]
         files += [Path(directory, name).relative_to(ROOT) for name in names if name.startswith("test_") and name.endswith(".py")]
     assert len(files) > 50
-    assert [str(path) for path in files if sum(suite.holds(path) for suite in SUITES) != 1] == []
+    checked = [word for step in check.STEPS if step.command[0] == "pytest" for word in step.command]
+    assert [str(path) for path in files if sum(suite.holds(path) for suite in SUITES) + checked.count(str(path)) != 1] == []

@@ -7,6 +7,7 @@ a local installation, and `generator.renewed` regenerates docker-compose.yml.
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -46,6 +47,13 @@ def test_compose_files_match_the_services() -> None:
 def test_addresses_helm_values_and_alert_match_the_services() -> None:
     texts = listings.renewed(list(SERVICES.values()))
     assert [path.name for path, text in texts.items() if text != path.read_text("utf-8")] == [], "run ./board compose"
+
+
+def test_every_list_of_services_in_the_import_rules_has_all_built_in_ones() -> None:
+    lists = re.findall(r"=\n((?:    .*\n)+)", (ROOT / ".importlinter").read_text("utf-8"))
+    built_in = {service.package for service in SERVICES.values() if service.is_built_in}
+    of_services = [set(names.split()) for names in lists if "board_web" in names.split()]
+    assert len(of_services) > 1 and all(names >= built_in for names in of_services)
 
 
 def test_every_event_topic_is_created_by_a_service() -> None:

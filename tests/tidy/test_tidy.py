@@ -1,12 +1,14 @@
-"""Style rules as tests: file headers, function length, variable names, import cycles, and which broker modules may do I/O.
+"""The style rules that ruff and import-linter lack: function length, variable names, import cycles, and some of the broker's I/O.
 
-The broker must run in a deterministic simulation, so only the modules in `SEAM` may use real time, randomness, sockets or files.
+`./board check` runs this file. The broker must run in a deterministic simulation, so only the modules in `SEAM` may touch the
+outside world. ruff rejects the modules for that (TID251); the tests here add `open`, `asyncio` and coroutines.
 The list of exceptions to the length limit is empty and must stay so.
 """
 
 import ast
 import os
 import re
+import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -14,6 +16,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
+from syntax_trees import statements
 
 ROOT = Path(__file__).resolve().parents[2]
 FUNCTION_LINES_MAX = 60
@@ -25,42 +28,12 @@ LONG_FUNCTIONS: frozenset[str] = frozenset()
 
 # Variable names that say nothing about what they hold.
 VAGUE_NAME = re.compile(r"\b(one|some|those)\b")
+# Files without this are not parsed. Where a name is bound, it is followed by no quote, period or word but `in`, `if` and `as`.
+MAYBE_BOUND = re.compile(VAGUE_NAME.pattern + r"""(?![.'"`]| +(?!(in|if|as)\b)\w)""")
 
-# The modules that give access to time, randomness, sockets, threads or processes.
-OUTSIDE_WORLD = frozenset(
-    {"time", "random", "secrets", "socket", "threading", "concurrent", "asyncio", "select", "selectors", "subprocess", "uvloop"}
-)
-# The seam between the broker and the real world: only these files and directories may import such modules or open files.
-# `node/runtime.py` gives a node the real clock, storage and network, and their event loop.
-SEAM = (
-    "clock/real.py",
-    "clock/randomness.py",
-    "storage/real.py",
-    "storage/worker.py",
-    "storage/system_calls.py",
-    "network/real.py",
-    "network/windows_loop.py",
-    # A thread that reads the keys of OAUTHBEARER.
-    "network/background_job.py",
-    # A thread for codecs that cannot pause. It computes, and only how long that takes depends on the machine.
-    "log/decompressor.py",
-    "node/runtime.py",
-    # Clients outside a broker: their socket, their nonces, their token endpoint.
-    "client/blocking.py",
-    "client/connecting.py",
-    "client/offers.py",
-    "client/security.py",
-    "client/access_tokens.py",
-    "client/unsigned_tokens.py",
-    # The fsync and the limit on open files of the services and the command line. The broker has its own in its storage.
-    "macos.py",
-    # A client's key stores (a broker reads its own through its storage), and the in-memory file from which OpenSSL takes a key.
-    "tls/stores.py",
-    "tls/contexts.py",
-    "tls/authority.py",
-    "cli/",
-    "testing/",
-)
+# The seam between the broker and the real world, as prefixes of paths: the files and directories that ruff exempts from TID251.
+EXEMPTIONS = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["ruff"]["lint"]["extend-per-file-ignores"]
+SEAM = tuple(pattern.removesuffix("*") for pattern, rules in EXEMPTIONS.items() if "TID251" in rules)
 # `asyncio` for its protocol and transport base classes alone, which bring no loop and no time with them.
 PROTOCOL_CLASSES_ONLY = frozenset({"BufferedProtocol", "Protocol", "BaseProtocol", "Transport", "BaseTransport"})
 
@@ -75,9 +48,9 @@ def broker_sources() -> list[Path]:
     return [path for package in BROKER_PACKAGES for path in sorted((ROOT / package).rglob("*.py"))]
 
 
-def within_package(path: Path) -> str:
-    """Return the path below the package: "clock/real.py" for broker/src/tinykraft/clock/real.py."""
-    return relative(path).partition("/src/")[2].partition("/")[2]
+def simulated_sources() -> list[Path]:
+    """Return the broker's files that must not touch the outside world."""
+    return [path for path in broker_sources() if not relative(path).startswith(SEAM)]
 
 
 def relative(path: Path) -> str:
@@ -88,7 +61,6 @@ def relative(path: Path) -> str:
 class Outline:
     """What the tests of all sources need of a file. Keeping its whole syntax tree would take far more memory."""
 
-    has_docstring: bool
     # The name and the number of lines of each function.
     functions: list[tuple[str, int]]
     coroutines: list[str]
@@ -101,27 +73,17 @@ def outline(source: str) -> Outline:
     nodes = list(statements(tree))
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
     return Outline(
-        has_docstring=ast.get_docstring(tree) is not None,
         functions=[(node.name, (node.end_lineno or node.lineno) - node.lineno + 1) for node in functions],
         coroutines=[node.name for node in functions if isinstance(node, ast.AsyncFunctionDef)],
         imports=[node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)],
     )
 
 
-def statements(tree: ast.AST) -> Iterator[ast.AST]:
-    """As `ast.walk`, without expressions: most nodes are in those, and no statement can be."""
-    for node in ast.iter_child_nodes(tree):
-        if not isinstance(node, ast.expr):
-            yield node
-            yield from statements(node)
-
-
 def test_source_files_are_found() -> None:
-    assert len(broker_sources()) > 20
+    assert 20 < len(simulated_sources()) < len(broker_sources())
     assert len(sources()) > 60
 
 
-@pytest.mark.full
 def test_no_function_is_longer_than_60_lines() -> None:
     long_functions = set()
     for path in sources():
@@ -131,18 +93,13 @@ def test_no_function_is_longer_than_60_lines() -> None:
     assert long_functions == LONG_FUNCTIONS
 
 
-@pytest.mark.full
-def test_every_module_has_a_header_docstring() -> None:
-    silent = []
-    for path in sources():
-        if "/migrations/" in relative(path) or not path.read_text().strip():
-            continue
-        if not outline(path.read_text()).has_docstring:
-            silent.append(relative(path))
-    assert silent == []
+def test_private_modules_have_a_header_docstring() -> None:
+    """ruff asks this of all other modules (D100, D104), but skips those whose name, or a package's, begins with an underscore."""
+    private = [path for path in sources() if re.search(r"(^|/)_(?!_\w+__\.py)", relative(path))]
+    assert ROOT / "broker/src/tinykraft/_aliases.py" in private
+    assert [relative(path) for path in private if not ast.get_docstring(ast.parse(path.read_text()))] == []
 
 
-@pytest.mark.full
 def test_no_variable_is_called_one_some_or_those() -> None:
     # The compatibility tests stay as they were released.
     paths = [path for path in committed_files() if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests/promises")]
@@ -164,6 +121,8 @@ def test_no_variable_is_called_one_some_or_those() -> None:
         "lambda NAME: 1",
         "try: pass\nexcept OSError as NAME: pass",
         "match values:\n    case NAME: pass",
+        "match values:\n    case NAME if values: pass",
+        "match values:\n    case NAME as other: pass",
         "match values:\n    case [*NAME]: pass",
         "match values:\n    case {**NAME}: pass",
     ],
@@ -176,7 +135,7 @@ def test_vague_variable_is_found_however_it_is_bound(source: str) -> None:
 
 def vague_variables(source: str) -> list[tuple[int, str]]:
     """Return the line and name of each variable or parameter that is bound under a vague name."""
-    if not VAGUE_NAME.search(source):
+    if not MAYBE_BOUND.search(source):
         return []
     found = []
     for node in ast.walk(ast.parse(source)):
@@ -193,8 +152,8 @@ def vague_variables(source: str) -> list[tuple[int, str]]:
     return sorted(found)
 
 
-@pytest.mark.full
 def test_no_files_import_each_other() -> None:
+    """import-linter's `acyclic_siblings` is another rule: it compares packages, and cannot read tests/ or tools/."""
     imports = import_graph(sources(), ROOT)
     # Imports are followed within a member, between members, and in a Django project.
     connections = ROOT / "broker/src/tinykraft/server/connections"
@@ -272,36 +231,24 @@ def imports_of(source: str, package: tuple[str, ...]) -> Iterator[tuple[str, str
             yield from ((module, alias.name) for alias in node.names)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("path", broker_sources(), ids=relative)
-def test_only_designated_broker_modules_use_time_randomness_or_io(path: Path) -> None:
-    name = within_package(path)
-    if name.startswith(SEAM):
-        return
-    tree = ast.parse(path.read_text())
-    touched = {module for module in imported_modules(tree) if module in OUTSIDE_WORLD}
-    if "asyncio" in touched and asyncio_names(tree) <= PROTOCOL_CLASSES_ONLY:
-        touched.discard("asyncio")
-    opened = [node.lineno for node in ast.walk(tree) if isinstance(node, ast.Call) and is_builtin_open(node)]
-    assert touched == set(), f"{name} imports {sorted(touched)}: take a clock, storage or network as an argument instead"
-    assert opened == [], f"{name} opens files at lines {opened}: use tinykraft.storage"
+def test_broker_opens_no_file_and_uses_no_event_loop_outside_the_designated_modules() -> None:
+    found = [f"{relative(path)}: {use}" for path in simulated_sources() for use in uses_of_io(path.read_text())]
+    assert found == [], "take a clock, storage or network as an argument instead"
 
 
-@pytest.mark.full
 def test_broker_has_no_coroutines_outside_the_designated_modules() -> None:
     """Coroutines would slow down the hot path, and would take scheduling away from the simulation."""
-    paths = [path for path in broker_sources() if not within_package(path).startswith(SEAM)]
-    assert [f"{relative(path)}:{name}" for path in paths for name in outline(path.read_text()).coroutines] == []
+    assert [f"{relative(path)}:{name}" for path in simulated_sources() for name in outline(path.read_text()).coroutines] == []
 
 
-def imported_modules(tree: ast.Module) -> set[str]:
-    modules = set()
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Import):
-            modules |= {alias.name.split(".")[0] for alias in node.names}
-        elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
-            modules.add(node.module.split(".")[0])
-    return modules
+def uses_of_io(source: str) -> list[str]:
+    """Return the calls of the built-in `open`, and the names from asyncio other than PROTOCOL_CLASSES_ONLY."""
+    if "open(" not in source and "asyncio" not in source:
+        return []
+    tree = ast.parse(source)
+    calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
+    opened = [f"open() in line {call.lineno}" for call in calls if call.func.id == "open"]
+    return [*opened, *(f"asyncio.{name}" for name in sorted(asyncio_names(tree) - PROTOCOL_CLASSES_ONLY))]
 
 
 def asyncio_names(tree: ast.Module) -> set[str]:
@@ -317,23 +264,10 @@ def asyncio_names(tree: ast.Module) -> set[str]:
     return used
 
 
-def is_builtin_open(call: ast.Call) -> bool:
-    function = call.func
-    if isinstance(function, ast.Name):
-        return function.id == "open"
-    return (
-        isinstance(function, ast.Attribute)
-        and isinstance(function.value, ast.Name)
-        and (function.value.id == "os" and function.attr in {"open", "write", "writev", "pread", "fsync", "rename", "remove"})
-    )
-
-
-def test_io_checks_detect_a_violation(tmp_path: Path) -> None:
-    bad = "import time\nimport asyncio\nasync def wait():\n    await asyncio.sleep(1)\n    open('x')\n"
-    tree = ast.parse(bad)
-    assert imported_modules(tree) & OUTSIDE_WORLD == {"time", "asyncio"}
-    assert not asyncio_names(tree) <= PROTOCOL_CLASSES_ONLY
-    assert any(isinstance(node, ast.Call) and is_builtin_open(node) for node in ast.walk(tree))
+def test_io_checks_detect_a_violation() -> None:
+    bad = "import asyncio\nasync def wait():\n    await asyncio.sleep(1)\n    open('x')\n"
+    assert (uses_of_io(bad), outline(bad).coroutines) == (["open() in line 4", "asyncio.sleep"], ["wait"])
+    assert uses_of_io("from asyncio import Protocol, get_event_loop\nstorage.open('x')") == ["asyncio.get_event_loop"]
 
 
 def committed_files() -> Iterator[Path]:
@@ -344,7 +278,6 @@ def committed_files() -> Iterator[Path]:
         yield from (path for name in names if name not in made and (path := Path(directory, name)).is_file())
 
 
-@pytest.mark.full
 def test_no_package_registry_host_is_committed() -> None:
     """Lock files and notes must not record where a package came from."""
     # The names are split so that this file does not match itself.
