@@ -123,13 +123,13 @@ def test_an_example_reaches_the_brokers(project: Project) -> None:
     assert project.run("run", "--rm", "--no-TTY", "example", "write_greetings.py").count(" offset ") == 6
 
 
-@pytest.mark.soak
 def test_verify_finds_the_ledger_of_an_earlier_load(project: Project) -> None:
     """The ledger is the load generator's file of acknowledged writes ("promises"). It must outlive the command's container."""
     project.board("load", "--seconds", "3", "--rate", "20")
     assert re.search(r" [1-9]\d* promises of the ledger", project.board("verify"))
 
 
+@pytest.mark.soak  # The full tier runs the page's other column, in tests/e2e.
 def test_getting_started_works_with_compose(project: Project, board: RunningBoard) -> None:
     """The column "Docker Compose" of docs/getting-started.md, run as printed. It stops the project, so it runs last."""
     clone, up, *steps, down = commands(COMPOSE)

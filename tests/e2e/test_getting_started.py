@@ -17,7 +17,6 @@ START_TIMEOUT_SECONDS = 180
 STOP_TIMEOUT_SECONDS = 60
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(900)
 def test_getting_started_works_with_python(tmp_path: Path) -> None:
     clone, up, *steps, down = commands(PYTHON)

@@ -31,9 +31,9 @@ from waiting import TIMEOUT_SECONDS, wait_until
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
 # Format 1 passes through all migrations, format 7 has data in every service, and the last is the newest.
-# The others are left to the soak, and so is the newest on PostgreSQL, where it needs the fewest migrations.
+# The full tier opens each of them once: format 7 on PostgreSQL, and the other two as data directories. The soak does the rest.
 NEWEST = max(int(path.stem.split("-")[1]) for path in TESTDATA.glob("format-*.json"))
-FIRST = ("format-1", "format-7", f"format-{NEWEST}")
+FIRST = ("format-1", f"format-{NEWEST}", "format-7")
 FORMATS = [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))]
 Json = dict[str, Any]
 
@@ -48,7 +48,7 @@ def story_of(name: str, place: str) -> Json:
     return dict(json.loads((TESTDATA / f"{name}.json").read_text(encoding="utf-8"))[place])
 
 
-@pytest.mark.parametrize("name", soak_after(3, FORMATS))
+@pytest.mark.parametrize("name", soak_after(2, FORMATS))
 def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
     """Three brokers, SQLite, Valkey and the keys."""
     unpack(name, tmp_path)
@@ -93,7 +93,7 @@ def test_a_data_directory_of_one_broker_opens(tmp_path: Path) -> None:
         check_the_board_goes_on(board, story)
 
 
-@pytest.mark.parametrize("name", soak_after(2, FORMATS))
+@pytest.mark.parametrize("name", soak_after(1, sorted(FORMATS, key=lambda name: name != "format-7")))
 def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     try:
         binaries()
