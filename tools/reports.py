@@ -39,8 +39,8 @@ def read(suite: Suite, report: Path) -> Outcome:
 
 def line(suite: Suite, outcome: Outcome) -> str:
     if not outcome.times and not outcome.failures:
-        return f"{suite.name:16} no test was selected"
-    return f"{suite.name:16} {outcome.passed:6} passed {len(outcome.failures):4} failed {outcome.seconds:7.1f} s"
+        return f"{suite.name:20} no test was selected"
+    return f"{suite.name:20} {outcome.passed:6} passed {len(outcome.failures):4} failed {outcome.seconds:7.1f} s"
 
 
 def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> bool:

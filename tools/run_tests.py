@@ -1,7 +1,8 @@
 """`./board test`: runs each test suite of a tier (quick, full or soak) as a separate pytest process, and sums up the results.
 
 CPU-bound suites run first, then those that wait for real processes and clocks, several of one kind at a time. They share no port
-(`tinykraft.testing.ports`), directory or database. No test is retried.
+(`tinykraft.testing.ports`), directory or database. In the full tier, the simulation runs beside them all at the lowest priority.
+No test is retried.
 
 A suite without a directory or without tests fails. With BOARD_REQUIRE_ALL=1 (set by .ci/run), so does every skipped test. See
 `suites` for the list of suites, `tiers` for the selection of tests, `reports` for the summary, and `soak_results` for resuming a
@@ -28,19 +29,20 @@ from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
 USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]
 
-  --quick   the default: every part once, with nothing but Python; at most 5 minutes on two cores
-  --full    every distinct check; about 30 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
-            what lacks them as not run. The default when a suite or, by -k, a test is named
+  --quick   the default: every part once, with nothing but Python
+  --full    every distinct test. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports what lacks them
+            as not run. The default when a suite or, by -k, a test is named
   --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; BOARD_SEED=N
             repeats one. Each suite's result is recorded for the commit in dist/soak, and a run that was stopped
             continues with the suites that have not passed. A suite that is named always runs
     --again          run all suites, whatever is recorded
     --since=COMMIT   also count the results of COMMIT and later commits; for continuing after a fix
 
-What each suite said, and the time of every test, is kept in dist/tests.
+What each suite said, and the time of every test, is kept in dist/tests. CONTRIBUTING.md says how long each tier takes.
 """
 SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
 END_SECONDS = 30
+LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
 # The interval between progress lines when the output is not a terminal.
 PROGRESS_SECONDS = 20
@@ -71,6 +73,14 @@ class Plan:
     def live(self) -> bool:
         """Whether pytest writes directly to the terminal, which it does for a single suite or when it is given options."""
         return len(self.suites) == 1 or bool(self.pytest_options)
+
+    def in_background(self, suite: Suite) -> bool:
+        """Whether the suite takes no lane, and gets only the CPU time that no other process wants."""
+        return suite.background and self.tier == FULL and not self.live
+
+    def timeout_seconds(self, suite: Suite) -> int:
+        """A suite in the background may have to wait until all others have ended."""
+        return SUITE_TIMEOUT_SECONDS[self.tier] * (2 if self.in_background(suite) else 1)
 
 
 @dataclass(frozen=True)
@@ -140,6 +150,9 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
 
 
 def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
+    if plan.in_background(suite):
+        return True
+    running = [other for other in running if not plan.in_background(other)]
     return len(running) < lanes([suite, *running], plan) and all(other.cpu_bound == suite.cpu_bound for other in running)
 
 
@@ -155,7 +168,7 @@ def lanes(suites: list[Suite], plan: Plan) -> int:
 
 
 def has_ended(run: Run, plan: Plan) -> bool:
-    return run.process.poll() is not None or run.seconds > SUITE_TIMEOUT_SECONDS[plan.tier]
+    return run.process.poll() is not None or run.seconds > plan.timeout_seconds(run.suite)
 
 
 def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
@@ -169,6 +182,8 @@ def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
     command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
     if suite.parallel and plan.tier != QUICK and not plan.pytest_options:
         command += ["--numprocesses=logical", "--dist=worksteal"]
+    if plan.in_background(suite):
+        command.append("--timeout=0")
     with output.open("wb") as file:
         process = subprocess.Popen(
             [*command, *plan.pytest_options],
@@ -179,7 +194,17 @@ def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
             stdout=None if plan.live else file,
             stderr=None if plan.live else file,
         )
+    if plan.in_background(suite):
+        lower_priority(process.pid)
     return Run(suite, process, own_session, output, report)
+
+
+def lower_priority(leader: int) -> None:
+    """Give the lowest priority to the leader of a new session, and so to the processes that it will start."""
+    os.setpriority(os.PRIO_PGRP, leader, LOWEST_PRIORITY)
+    # With autogroups, Linux first divides the CPU among sessions, and a nice value counts only within one (sched(7)).
+    with contextlib.suppress(OSError):
+        Path(f"/proc/{leader}/autogroup").write_text(str(LOWEST_PRIORITY))
 
 
 def end(run: Run) -> None:
@@ -199,7 +224,7 @@ def outcome_of(run: Run, plan: Plan) -> reports.Outcome:
     outcome = reports.read(suite, run.report)
     outcome.seconds = run.seconds
     if code is None:
-        outcome.failures.append(f"{suite.name}: not finished within {SUITE_TIMEOUT_SECONDS[plan.tier]} s")
+        outcome.failures.append(f"{suite.name}: not finished within {plan.timeout_seconds(suite)} s")
     elif not (ROOT / suite.path).is_dir():
         outcome.failures.append(f"{suite.name}: there is no directory {suite.path}")
     elif code == NOTHING_COLLECTED:

@@ -31,6 +31,8 @@ class Suite:
     former_names: tuple[str, ...] = ()
     # It needs the whole machine, so no other suite runs beside it.
     alone: bool = False
+    # None of its tests waits for a real clock, so in the full tier it runs beside all others, on the CPU time that they leave.
+    background: bool = False
 
     @property
     def words(self) -> set[str]:
@@ -65,6 +67,9 @@ BROKER_IN_REAL_TIME = (
     "testing",
 )
 
+# The simulation's tests that start real processes.
+SIMULATION_IN_REAL_TIME = ("test_replay.py", "test_simulate.py", "test_sums.py", "test_workers.py")
+
 # These end-to-end tests start their own boards and mostly wait, so they form a separate suite.
 DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 
@@ -77,8 +82,17 @@ RELEASED_NAMES = ("test_names.py",)
 
 # The longest suites come first, so that the parallel runs end at about the same time.
 SUITES = (
-    Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
+    Suite(
+        "simulation",
+        "simulation",
+        "simulation/tests",
+        cpu_bound=True,
+        parallel=True,
+        without=SIMULATION_IN_REAL_TIME,
+        background=True,
+    ),
     Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),
+    Suite("simulation.real-time", "simulation", "simulation/tests", cpu_bound=True, only=SIMULATION_IN_REAL_TIME),
     Suite("tidy", "unit", "tests/tidy", cpu_bound=True, without=STYLE_RULES),
     Suite("playground", "unit", "playground/tests", cpu_bound=True),
     Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),

@@ -12,6 +12,11 @@ from simulation.workers import GARBAGE_THRESHOLD
 sys.path.append(str(Path(__file__).parents[1]))
 
 
+def pytest_timeout_set_timer(item: pytest.Item) -> bool | None:
+    """Let `--timeout=0` override a test's own mark too. At the lowest priority, a test can wait for the CPU for minutes."""
+    return True if item.config.getoption("timeout") == 0 else None
+
+
 @pytest.fixture
 def as_in_a_worker(caplog: pytest.LogCaptureFixture) -> Iterator[None]:
     """Speed up whole runs as the worker processes do: silence the broker's log, and collect garbage less often."""

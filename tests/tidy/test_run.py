@@ -235,6 +235,33 @@ def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.Module
     assert not runner.may_begin(compose, [waits, waits], runner.parse(["--full"]))
 
 
+def test_only_in_the_full_tier_does_a_background_suite_take_no_lane(runner: types.ModuleType) -> None:
+    waits, behind = Suite("waits", "", ""), Suite("behind", "", "", cpu_bound=True, background=True)
+    full = runner.parse(["--full"])
+    assert runner.may_begin(waits, [behind, *[waits] * 3], full) and not runner.may_begin(waits, [behind, *[waits] * 4], full)
+    assert runner.may_begin(Suite("alone", "", "", alone=True), [behind], full)
+    for words in (["--quick"], ["--soak"], ["--full", "-x"]):
+        assert not runner.may_begin(waits, [behind], runner.parse(words))
+
+
+@pytest.mark.full
+def test_background_suite_has_the_lowest_priority_and_the_others_keep_theirs(
+    runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source = """
+import os, pathlib
+def test_priority():
+    group = pathlib.Path("/proc/self/autogroup")
+    assert os.nice(0) == {nice}
+    assert not os.access(group, os.W_OK) or group.read_text().split()[-1:] in ([], ["{of_session}"])
+"""
+    (runner.ROOT / "pytest.ini").write_text(CONFIGURATION.replace("-p tiers", "-p tiers -p timeout") + MARKERS)
+    (runner.ROOT / "good/test_good.py").write_text(source.format(nice=19, of_session=19))
+    (runner.ROOT / "mixed/test_mixed.py").write_text(source.format(nice=os.nice(0), of_session=0))
+    monkeypatch.setattr(runner, "SUITES", (Suite("good", "", "good", background=True), Suite("mixed", "", "mixed")))
+    assert runner.main(["--full"]) == 0
+
+
 def test_no_suite_runs_beside_one_that_needs_the_whole_machine(runner: types.ModuleType) -> None:
     other, alone, plan = Suite("other", "", ""), Suite("alone", "", "", alone=True), runner.parse(["--soak"])
     assert runner.may_begin(alone, [], plan)
