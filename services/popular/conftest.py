@@ -24,4 +24,5 @@ def _fresh_store(client: Any) -> Iterator[None]:
 
 @pytest.fixture
 def feed(store: Any) -> Feed:
+    """Applies events to the projection without Kafka."""
     return Feed(store)

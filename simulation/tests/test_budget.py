@@ -4,8 +4,7 @@ A "torn" crash is a power cut that loses unsynced writes, and a "wipe" replaces 
 
 The simulation injects only faults that replication must survive; that limit is the budget. A "process" crash loses no data.
 `allows` asks whether a crash is within the budget, `died` records one and returns the same answer, and `exceeded` counts those
-that were not. `settle` counts hosts that are back in the ISR as intact again. The ELR (eligible leader replicas, KIP-966) are
-replicas outside the ISR that still have all committed records.
+that were not. `settle` counts hosts that are back in the ISR as intact again.
 """
 
 from uuid import UUID

@@ -1,10 +1,6 @@
 """Runs simulated clusters under random faults. A run raises if an invariant (`cluster_oracle`, `audit`) is violated.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
-run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
-tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
-destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. Only the kind
-"cluster-beyond" may do that.
+Only the kind "cluster-beyond" may do that.
 """
 
 from statistics import median

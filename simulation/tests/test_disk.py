@@ -1,9 +1,8 @@
 """Tests a single simulated broker on a full, slow or failing disk: which requests fail, which continue, and when it exits.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. The `Oracle`
-records what clients were promised and what they read. A `Script` is a generator that a simulated client runs. `host.incarnations`
-counts the broker's starts, and `host.fatal` lists its fatal errors. The reserve is disk space that the broker sets aside, so that
-it can still write metadata and offsets on a full disk.
+The `Oracle` records what clients were promised and what they read. A `Script` is a generator that a simulated client runs.
+`host.incarnations` counts the broker's starts, and `host.fatal` lists its fatal errors. The reserve is disk space that the broker
+sets aside, so that it can still write metadata and offsets on a full disk.
 """
 
 from uuid import UUID

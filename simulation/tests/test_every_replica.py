@@ -1,6 +1,5 @@
 """Tests that the simulation's final checks detect a corrupted replica, even a follower that never becomes the leader.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run.
 `ScriptedCluster(script, kind, seed)` runs a cluster with clients under a script of faults, which is empty here. The test then
 damages a follower, and repeats two of the final checks.
 """

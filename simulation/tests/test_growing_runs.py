@@ -2,12 +2,6 @@
 
 `DANGEROUS` names the rare events, as counted in `Outcome.occurrences`, that the runs must exercise to be meaningful.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
-run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
-tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
-destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. `never_occurred`
-tries seed after seed, and returns the events that no run had.
-
 A "move" is a partition reassignment. `RANDOM_SCRIPTS` are scripted runs that also have random faults, and `Quorum` lists the ways
 in which a run's controller quorum can be set up.
 """

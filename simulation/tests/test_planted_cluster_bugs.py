@@ -12,9 +12,7 @@ Two obvious bugs are not planted, because other checks in the broker make them h
   broker leaves the ISR when it registers, and its first fetch reports its true log end. See
   `a_new_incarnation_keeps_the_epoch_of_the_old_one` for a harmful bug with incarnations.
 
-A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
-row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. Three of the bugs
-are imported from `simulation.planted`.
+Three of the bugs are imported from `simulation.planted`.
 """
 
 import socket

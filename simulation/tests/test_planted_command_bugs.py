@@ -5,9 +5,6 @@ and expects one of the simulation's general invariants to fail.
 
 `rebalance` spreads replicas evenly over the brokers, and `decommission` moves all replicas off one broker. Both throttle
 replication while they run, and must restore the operator's own throttle settings afterwards.
-
-A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
-row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern.
 """
 
 import contextlib

@@ -3,9 +3,7 @@
 Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
 and expects one of the simulation's general invariants to fail.
 
-A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers. `with_seeds` adds a seed to each
-row of `BUGS`, and `assert_found` runs the script and matches the violation's message against the row's pattern. A marker is the
-control record that commits or aborts a transaction in a partition.
+A marker is the control record that commits or aborts a transaction in a partition.
 """
 
 from typing import Any

@@ -1,7 +1,7 @@
 """Tests that the simulation is deterministic: a seed gives the same trace digest in another process with other string hashes.
 
-The trace is the log of all events of a simulated run, and its digest is a hash of that log. A "kind" names a run's set-up and mix
-of faults. `outcome_of(kind, seed)` runs one in this process.
+The trace is the log of all events of a simulated run, and its digest is a hash of that log. `outcome_of(kind, seed)` runs one in
+this process.
 """
 
 import os

@@ -1,9 +1,6 @@
 """Runs a single simulated broker with clients under random faults. A run raises if it violates an invariant of `oracle`.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
-run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
-tier. In the outcome, `struck` counts the injected faults by name, and `lost` the acknowledged records that were destroyed. Only
-power cuts (`MACHINE_DEATHS`) may lose any.
+Only power cuts (`MACHINE_DEATHS`) may lose any.
 """
 
 import pytest

@@ -1,9 +1,6 @@
 """Runs every fault script against the unmodified broker: no invariant may fail, and the script's dangerous events must occur.
 
 A fault script is a named, fixed sequence of faults in a deterministic simulation of the brokers (`simulation.scripted`).
-`seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak tier. In a run's `Outcome`,
-`struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts destroyed, and `beyond_budget`
-says that more unsynced data was destroyed at once than replication can survive.
 
 In the names below, a "move" of a partition is a reassignment, a "holder" is the share group member that has locked a record,
 "latest" is a compacted topic, and ELR are the eligible leader replicas (KIP-966).

@@ -1,8 +1,7 @@
 """Tests `SimpleClient`, the client for short examples, against three simulated brokers.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A `Script` is a
-generator that `client.spawn` runs, and in which `yield from` waits in virtual time. `run_until(ms, condition)` advances that
-time, and returns whether the condition was met. `Written` is (partition, offset).
+A `Script` is a generator that `client.spawn` runs, and in which `yield from` waits in virtual time. `run_until(ms, condition)`
+advances that time, and returns whether the condition was met. `Written` is (partition, offset).
 """
 
 from simulation.cluster import Cluster

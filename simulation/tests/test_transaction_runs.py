@@ -1,11 +1,5 @@
 """Runs a simulated exactly-once application under random faults. A run raises if it violates an invariant of transactions.
 
-The simulation runs real broker code on a virtual clock, network and disk, and a seed determines the whole run. A "kind" names a
-run's set-up and mix of faults. `seeds()` makes the test cases: a fixed seed in the given test tier, and a fresh seed in the soak
-tier. In a run's `Outcome`, `struck` counts the injected faults by name, `lost` counts acknowledged records that power cuts
-destroyed, and `beyond_budget` says that more unsynced data was destroyed at once than replication can survive. `never_occurred`
-tries seed after seed, and returns the events that no run had.
-
 In the event names, "version 2" is the transaction protocol of KIP-890, a "late" request is a delayed one, and "latest" is a
 compacted topic.
 """

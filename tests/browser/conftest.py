@@ -37,7 +37,10 @@ def chromium() -> Iterator[Browser]:
 
 @pytest.fixture
 def visitor(board: EmbeddedBoard, chromium: Browser) -> Iterator[NewVisitor]:
-    """Return a factory for visitors. The test fails if one of their pages logs an error to the browser's console."""
+    """Return a factory for visitors. The test fails if one of their pages logs an error to the browser's console.
+
+    With `script=False`, JavaScript is off.
+    """
     with ExitStack() as stack:
 
         def make(**profile: Any) -> Visitor:

@@ -3,10 +3,8 @@
 The editor saves drafts in localStorage; `saveAll()` is the page's own function for that. A board's audience (`reading`) is who
 may read it, and a draft must never be published to more readers by accident.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. The `board` fixture
-is the whole running site, not a forum section: `made(service, method, path, body)` calls its REST API, and `must(...)` runs a
-`./board` command.
+The `board` fixture is the whole running site, not a forum section: `made(service, method, path, body)` calls its REST API, and
+`must(...)` runs a `./board` command.
 
 Korean labels: 제목 (title), 등록 (submit), 불러오기 (restore the draft), 내용 (content), 미리보기 (preview).
 """

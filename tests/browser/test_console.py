@@ -4,9 +4,8 @@ The console is the site's set of pages about its Kafka cluster. The map has a ro
 and a "tile" for each replica; below it is a log of events. `followCluster()` and `leave()` are the page's own functions that open
 and close its stream of updates.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. `board` controls the site's processes, and restarts a killed broker. `transfers(page)` collects the sizes of responses. A
-test fails if `complaints`, a visitor's browser console errors, is not empty at its end.
+`board` controls the site's processes, and restarts a killed broker. `transfers(page)` collects the sizes of responses. A test
+fails if `complaints`, a visitor's browser console errors, is not empty at its end.
 
 Korean labels: 지금 (now), 10초 (10 seconds), 토픽 찾기 (find a topic), 표시 (show).
 """

@@ -1,14 +1,11 @@
 """Browser tests of the console's detail pages on a real board: records, their posts, and the replay of a dead letter.
 
 The console is the site's set of pages about its Kafka cluster. A dead letter is a record that a consumer group could not process.
-read-view is the service that builds the lists of posts from Kafka events. It keeps them in Valkey. /console/journey/ID traces a
-post's event through the consumer groups.
+read-view keeps the lists of posts in Valkey. /console/journey/ID traces a post's event through the consumer groups.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `board` is the
-running site: `post()` and `like(post, user)` write through its REST API, `made(...)` sends any request, and `must(...)` runs a
-`./board` command. `violations(page)` lists accessibility faults, and `transfers(page)` collects the sizes of responses.
-`soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+`board` is the running site: `post()` and `like(post, user)` write through its REST API, `made(...)` sends any request, and
+`must(...)` runs a `./board` command. `violations(page)` lists accessibility faults, and `transfers(page)` collects the sizes of
+responses.
 
 Korean labels: 레코드 보기 (view the record), 콘솔에서 보기 (view in the console), 다시 처리 (process again).
 """

@@ -1,9 +1,5 @@
 """Browser tests of the editor's formatting buttons and preview.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
-`write()` writes a post and returns the path, and `press(label)` clicks a button. `choose(label)` clicks an entry in the menu of a
-post or comment.
-
 Korean labels: 굵게 (bold), 기울임 (italic), 코드 (code), 링크 (link), 인용 (quote), 목록 (list), 미리보기 (preview), 저장 (save),
 저장 취소 (unsave).
 """

@@ -1,8 +1,6 @@
 """Browser tests of what JavaScript adds to forms: the scroll position is kept, and drafts are saved until they are sent.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
-`write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a comment, and
-`comment_of(text)` locates one. A form with a saved draft offers a button to restore it. The typed Korean texts are arbitrary.
+A form with a saved draft offers a button to restore it. The typed Korean texts are arbitrary.
 
 Korean labels: 답글 (reply), 취소 (cancel), 댓글 쓰기 (write a comment), 등록 (submit), 불러오기 (restore the draft),
 닉네임 (user name), 비밀번호 (password), 로그인하고 등록 (log in and submit), 내용 (content), 제목 (title), 미리보기 (preview),

@@ -1,9 +1,6 @@
 """Browser tests of keyboard shortcuts. With a Korean layout the J key types ㅓ, so shortcuts use the physical key code.
 
-The shortcuts are J and K (next and previous), L (like), R (reply), F (collapse a comment) and C (new post). `visitor()` returns a
-new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up, and `write()` writes a post
-and returns the path. `comment()` writes a comment, and `comment_of(text)` locates one. `paths()` gives the path of one page of
-each kind, by name.
+The shortcuts are J and K (next and previous), L (like), R (reply), F (collapse a comment) and C (new post).
 
 Korean labels: 댓글 쓰기 (write a comment), 답글 (reply), 제목 (title), 내용 (content), 좋아요 (like), 답글 1개 (1 reply, which a
 collapsed comment shows).

@@ -1,9 +1,5 @@
 """Browser tests of page layout: dimensions, layout shifts during loading, and a post with 500 comments.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `paths()` gives the
-path of one page of each kind, by name. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
-
 Korean labels: 좁게 (compact), 다음 댓글 (next comments), 저장 (save).
 """
 

@@ -1,8 +1,7 @@
 """Browser test of an interactive lesson, taken by a new visitor on a phone, in Korean, with and without JavaScript.
 
 A lesson explains one sentence about Kafka: the visitor predicts an outcome, and then runs an experiment (a "drill") on the real
-cluster. `visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns
-JavaScript off. Its `press(label)` clicks a button.
+cluster.
 
 Korean labels: 메뉴 (menu), Kafka 강의 (Kafka lessons), 먼저 가입하기 (sign up first), 닉네임 (user name), 비밀번호 (password),
 가입 (sign up), 글 하나 쓰기 (write one post).

@@ -1,10 +1,7 @@
 """Browser tests of live updates: an open page shows new counts, comments, posts and broker states without a reload.
 
 Updates arrive as server-sent events; `rest()` and `listen()` are the page's own functions that close and open that stream.
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
-`write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a comment, and
-`comment_of(text)` locates one. `choose(label)` clicks an entry in the menu of a post or comment. `board.stopped(name)` pauses a
-process of the site.
+`board.stopped(name)` pauses a process of the site.
 
 Korean labels: 댓글 쓰기 (write a comment), 등록 (submit), 답글 (reply), 내용 (content), 저장 (save), 삭제 (delete), 수정 (edit),
 수정됨 (edited), 좋아요 (likes), 댓글 (comments), 새 글 N개 보기 (show N new posts). Other Korean strings are typed test data.

@@ -1,7 +1,6 @@
 """Browser test of autocompleting an @mention of a member, with the keyboard and with a Korean input method.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data. Its `join()` signs up,
-`write()` writes a post and returns the path, and `press(label)` clicks a button. `violations(page)` lists accessibility faults.
+`violations(page)` lists accessibility faults.
 
 Korean labels: 댓글 쓰기 (write a comment), 등록 (submit).
 """

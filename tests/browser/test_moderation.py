@@ -1,9 +1,6 @@
 """Browser test of moderation: a spammer is reported and blocked, and staff remove the spam on a phone without JavaScript.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. `comment()` writes a
-comment, and `comment_of(text)` locates one. `choose(label)` clicks an entry in the menu of a post or comment. `board.must(...)`
-runs a `./board` command, here to make an account staff.
+`board.must(...)` runs a `./board` command, here to make an account staff.
 
 Korean labels: 신고 (report), 글로 돌아가기 (back to the post), 사유 (reason), 숨기기 (hide), 관리 (moderate), 숨김 해제 (unhide),
 차단 (block), 차단 해제 (unblock), 모두 삭제 (delete everything), 정지 (suspend), 로그인 (log in).

@@ -1,8 +1,6 @@
 """Browser test of notifications: the badge on an open page, the notification list, and jumping to new comments.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `comment()` writes a comment. `violations(page)`
-lists accessibility faults.
+`violations(page)` lists accessibility faults.
 """
 
 import pytest

@@ -2,10 +2,8 @@
 
 The `late` fixture runs each test with read-view's consumer paused, and with read-view down altogether.
 
-read-view is the service that builds the lists of posts from Kafka events. `visitor()` returns a new browser profile (`Visitor`)
-on a running message board with sample data. Its `join()` signs up, `write()` writes a post and returns the path, and
-`press(label)` clicks a button. `choose(label)` clicks an entry in the menu of a post or comment. `board` is the running site:
-`stopped()` pauses processes, `page()` fetches HTML, and `post()`, `comment()` and `made()` call the REST API.
+`board` is the running site: `stopped()` pauses processes, `page()` fetches HTML, and `post()`, `comment()` and `made()` call the
+REST API.
 
 Korean labels: 반영 중 (pending), 수정 (edit), 내용 (content), 저장 (save), 삭제 (delete), 글이 저장되었습니다 (your post is
 saved), 댓글 (comments), 좋아요 (likes).

@@ -1,10 +1,5 @@
 """Browser tests of the main flows (sign up, write, reply, like, edit, delete), with and without JavaScript, at two widths.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `sign_up()` and the faster `join()` create an account, `write()` and `send_post()` write a post and return the path, and
-`press(label)` clicks a button. `comment()` writes a comment, and `comment_of(text)` locates one. `choose(label)` clicks an entry
-in the menu of a post or comment. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
-
 Korean labels: 글쓰기 (write a post), 답글 (reply), 등록 (submit), 수정 (edit), 제목 (title), 저장 (save), 삭제 (delete),
 내 메뉴 (my menu), 로그아웃 (log out), 로그인 (log in), 닉네임 (user name), 비밀번호 (password), 인용 (quote), 좋아요 (likes),
 댓글 (comments). Other Korean strings are typed test data.

@@ -1,10 +1,8 @@
 """Browser tests of picture uploads on a phone: by file chooser, paste, drag and drop, and a plain form.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `join()` signs up, `write()` writes a post and returns the path, and `press(label)` clicks a button. A test fails if
-`complaints`, a visitor's browser console errors, is not empty at its end. `photo(size)` is a sideways JPEG with an EXIF
-orientation, and `shows_scene()` checks that an image shows it upright. While a picture uploads, the text has the placeholder
-[사진 N 올리는 중…] ("uploading picture N").
+A test fails if `complaints`, a visitor's browser console errors, is not empty at its end. `photo(size)` is a sideways JPEG with
+an EXIF orientation, and `shows_scene()` checks that an image shows it upright. While a picture uploads, the text has the
+placeholder [사진 N 올리는 중…] ("uploading picture N").
 
 Korean labels: 댓글 쓰기 (write a comment), 사진 (picture), 사진 설명 (picture description), 등록 (submit), 내용 (content),
 제목 (title), 사진 넣기 (add a picture), 파일 (file), 이전 사진 (previous picture).

@@ -2,7 +2,7 @@
 
 `public.board` is the running site (`ask` calls a service directly), and `public.proxy.ask` sends a request through Caddy.
 `visitor()` returns a new browser profile: `sign_up()` creates an account, `write()` writes a post, and `press(label)` clicks a
-button. read-view is the service that builds the lists of posts from Kafka events.
+button.
 
 Korean labels: 콘솔 (console), 사이트 이름 (site name), 이용 규칙 (rules), 저장 (save), 주소 (address), 한국어 이름 (Korean name),
 게시판 만들기 (create a board), 위로 (move up), 제목 (title), 사진 (picture), 내용 (content), 사진 넣기 (add a picture),

@@ -1,9 +1,7 @@
 """Browser tests of every page's accessibility, download size and width, in both languages and themes, at two widths.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. `paths()` gives the path of one page of each kind, by name. `further_paths()` adds the members' pages, and `staff_paths()`
-the staff's. `violations(page)` lists the accessibility faults that axe finds, and `small_targets(page)` the controls that are too
-small for a finger. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+`further_paths()` adds the members' pages, and `staff_paths()` the staff's. `violations(page)` lists the accessibility faults that
+axe finds, and `small_targets(page)` the controls that are too small for a finger.
 """
 
 import re

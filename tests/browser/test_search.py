@@ -1,8 +1,6 @@
 """Browser test of searching for a comment: by keyboard on a wide screen, and on a phone without JavaScript.
 
-`visitor()` returns a new browser profile (`Visitor`) on a running message board with sample data; `script=False` turns JavaScript
-off. Its `press(label)` clicks a button. `board` calls the site's REST API: `post()` writes a post, `call()` sends any request,
-and `made()` also asserts success.
+`board` calls the site's REST API: `post()` writes a post, `call()` sends any request, and `made()` also asserts success.
 
 Korean labels: 검색 (search), 게시판 (board).
 """

@@ -155,6 +155,7 @@ class Visitor:
         return self.page.url.removeprefix(self.page.url.split("/a/")[0])
 
     def comment(self, path: str, text: str) -> None:
+        """Write a comment."""
         self.open(path)
         self.page.get_by_label("댓글 쓰기").fill(text)
         self.press("등록")

@@ -5,9 +5,7 @@ project's `board` command line tool, and `inside(container, ...)` runs a command
 of the running site: `post()`, `comment()` and `like()` write through the REST API, `call(service, method, path)` sends any
 request, and `made(...)` also asserts success and returns the JSON.
 
-read-view is the service that builds the lists of posts from Kafka events. That copy of the data is the "projection", and
-`board verify` compares it with the services' databases. The console is the set of pages that show the Kafka cluster. Korean
-titles are arbitrary test data.
+`board verify` compares read-view's projection with the services' databases. Korean titles are arbitrary test data.
 """
 
 import re

@@ -61,7 +61,7 @@ def apache_kafka(kafka_jars: str) -> Iterator[Target]:
 
 @pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
 def target(request: pytest.FixtureRequest) -> Target:
-    """Each test runs once against each broker."""
+    """A running broker. Each test runs once against tinykraft ("ours") and, in the soak tier, once against Apache Kafka."""
     found = request.getfixturevalue(request.param)
     assert isinstance(found, Target)
     return found
@@ -69,7 +69,10 @@ def target(request: pytest.FixtureRequest) -> Target:
 
 @pytest.fixture
 def make_topic(target: Target) -> Callable[..., str]:
-    """A function that creates a fresh topic and returns its name."""
+    """A function that creates a fresh topic and returns its name.
+
+    Its keyword arguments are topic settings, with `_` for a dot.
+    """
     from confluent_kafka.admin import AdminClient, NewTopic
 
     admin = AdminClient({"bootstrap.servers": target.bootstrap_servers})

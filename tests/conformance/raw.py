@@ -31,7 +31,7 @@ def response_class(request: Request) -> type[Response]:
 
 
 class Raw:
-    """One connection."""
+    """A minimal client: one connection, without retries."""
 
     def __init__(self, target: Target, tls: ssl.SSLContext | None = None) -> None:
         host, _, port = target.bootstrap_servers.rpartition(":")
@@ -66,6 +66,7 @@ class Raw:
         return codec.decode(cls, version, data, response_header_size(cls.API_KEY, flexible=flexible))
 
     def ask(self, request: Request, version: int | None = None) -> Any:
+        """Send a request, by default in its newest version, and return the response."""
         self.send(request, version)
         return self.receive()
 

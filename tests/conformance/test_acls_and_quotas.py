@@ -1,10 +1,9 @@
 """Conformance tests of ACLs and quotas through librdkafka, Kafka's tools and ours, against tinykraft and Apache Kafka.
 
-"Ours" is tinykraft, the project's Kafka-compatible broker. `guarded()` starts either broker with the authorizer and SASL logins;
-only `admin` is a super user. On it, `create` makes a topic, `grant` adds ACLs, `settings(user)` configures librdkafka, and
-`raw(user)` opens a connection whose `ask` sends one request. `allow(user, operation, resource type, name)` makes an ACL, in which
-a name that ends in a dash is a prefix. `built(cls, values, version)` builds a request from dicts. `soak_after(n, cases)` leaves
-all but the first n cases to the slow soak tier.
+`guarded()` starts either broker with the authorizer and SASL logins; only `admin` is a super user. On it, `create` makes a topic,
+`grant` adds ACLs, `settings(user)` configures librdkafka, and `raw(user)` opens a connection whose `ask` sends one request.
+`allow(user, operation, resource type, name)` makes an ACL, in which a name that ends in a dash is a prefix.
+`built(cls, values, version)` builds a request from dicts.
 """
 
 from collections.abc import Callable, Iterator

@@ -3,9 +3,7 @@
 Each test runs against tinykraft and Apache Kafka. A message is compared only where both brokers use the same words. Deliberate
 differences (tinykraft lists the allowed values, and rejects unknown settings) are covered by the controller's unit tests.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name. `Raw` is a minimal client whose `ask(request, version)` sends one
-request and returns the response. The cluster's only broker has id 1. In the tables, an expected text of None is not compared.
+The cluster's only broker has id 1. In the tables, an expected text of None is not compared.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,8 +1,4 @@
-"""Conformance tests that every broker setting is described, stored and validated as by Apache Kafka.
-
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `Raw` is a minimal client whose `ask(request, version)` sends one request and returns the response.
-"""
+"""Conformance tests that every broker setting is described, stored and validated as by Apache Kafka."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -2,10 +2,8 @@
 
 Output is compared line by line, ignoring repeated blanks and empty lines. Records that one tool writes are read with the other.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
-`kafka_jars` provides Apache Kafka and its tools. From `test_confluent_kafka`: `send` produces records with one key, `Member` is a
-group consumer that `poll_until` polls, and `eventually` waits for a condition.
+From `test_confluent_kafka`: `send` produces records with one key, `Member` is a group consumer that `poll_until` polls, and
+`eventually` waits for a condition.
 """
 
 import io

@@ -2,10 +2,8 @@
 
 The tests also kill, unregister and restart a broker, and open tinykraft's metadata snapshot with Kafka's metadata shell.
 
-"Ours" is tinykraft, the project's Kafka-compatible broker. `ours(tool, target, ...)` runs one of tinykraft's tools, `theirs` runs
-Kafka's tool of that name, and `output` asserts success and returns the lines. `both` runs the two, asserts equal output, and
-returns it. `eventually` waits for a condition. `kafka_jars` provides Apache Kafka and its tools. `soak_after(n, cases)` leaves
-all but the first n cases to the slow soak tier.
+`ours(tool, target, ...)` runs one of tinykraft's tools, `theirs` runs Kafka's tool of that name, and `output` asserts success and
+returns the lines. `both` runs the two, asserts equal output, and returns it. `eventually` waits for a condition.
 """
 
 import json

@@ -1,7 +1,5 @@
 """Checks that the `tinykraft_cluster` monitoring library reports transactions alike for tinykraft and Apache Kafka.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
 `Transacting` is a transactional producer whose `write` begins a transaction if none is open. `Watch.snapshot()` returns the
 cluster's state as a `Cluster`; its `transactions_complete` says that all coordinators have answered. A marker is the control
 record that ends a transaction, and takes an offset.

@@ -1,7 +1,5 @@
 """Checks that the `tinykraft_cluster` monitoring library reports the values that Kafka's tools print, against both brokers.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
 `theirs(tool, target, ...)` runs one of Kafka's tools, and `output` returns its lines. `send` produces records, `Member` is a
 group consumer that `poll_until` polls, and `eventually` waits for a condition. A `Position` is a group's progress in one
 partition.

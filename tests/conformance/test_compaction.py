@@ -2,9 +2,7 @@
 
 librdkafka's own test 0077_compaction passes against our broker as well.
 
-"Ours" is tinykraft, the project's Kafka-compatible broker. Each compression codec gets a topic of its name. `dump_log_problems`
-validates a data directory with Kafka's dump-log tool. `soak_after(n, cases)` leaves all but the first n cases to the slow soak
-tier.
+Each compression codec gets a topic of its name. `dump_log_problems` validates a data directory with Kafka's dump-log tool.
 """
 
 import random

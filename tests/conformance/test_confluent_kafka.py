@@ -1,9 +1,6 @@
 """Conformance tests with unmodified confluent-kafka (librdkafka): producing, consuming, groups and the admin client.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
-Its keyword arguments are topic settings, with `_` for a dot. Other test modules import `send`, `eventually`, `Member` and
-`poll_until`.
+Other test modules import `send`, `eventually`, `Member` and `poll_until`.
 """
 
 import time

@@ -1,8 +1,6 @@
 """Consumers of librdkafka and Java with `group.protocol=consumer`, unmodified, against our broker and against Apache Kafka.
 
-That setting selects the protocol of KIP-848 (MODERN below), in which the broker assigns the partitions. The `target` fixture runs
-each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against Apache Kafka.
-`target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
+That setting selects the protocol of KIP-848 (MODERN below), in which the broker assigns the partitions.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
 """Tests of the data directory validator in dump_log.py: it reports planted damage, and passes both brokers' files.
 
 `dump_log_problems(directory)` runs Kafka's DumpLogSegments tool and further checks, and returns the problems as strings. The
-brokers are tinykraft ("ours") and Apache Kafka. `kafka_jars` provides Apache Kafka and its tools.
+brokers are tinykraft ("ours") and Apache Kafka.
 
 The file formats that the damage relies on: a batch has a 61-byte header, whose bytes 8 to 11 give the length of what follows
 them. An .index entry is (offset, position) in 8 bytes, and a .timeindex entry (timestamp, offset) in 12. leader-epoch-checkpoint

@@ -1,8 +1,6 @@
 """Tests that one KRaft controller can replace another (KIP-853), with Apache Kafka's metadata-quorum tool and with ours.
 
-"Ours" is tinykraft, the project's Kafka-compatible broker. The two nodes are tinykraft, or one of each kind. `main` is
-tinykraft's command line, and `tool` runs one of Kafka's tools. `Raw` is a minimal client whose `ask(request, version)` sends one
-request and returns the response. `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+The two nodes are tinykraft, or one of each kind. `main` is tinykraft's command line, and `tool` runs one of Kafka's tools.
 """
 
 import contextlib

@@ -3,8 +3,7 @@
 Go and Node.js are in the soak tier: Debian 12's are too old for their clients, and compiling franz-go takes most of a minute.
 
 The examples show how to use tinykraft, the project's Kafka-compatible broker, in Java, Go and Node.js tests. franz-go is a Kafka
-client for Go. The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and
-once against Apache Kafka.
+client for Go.
 """
 
 import os

@@ -1,9 +1,7 @@
 """Compares `tinykraft features` with kafka-features.sh while feature levels change, against tinykraft and Apache Kafka.
 
-A feature level is a number in the cluster's metadata that turns on a format or protocol. "Ours" is tinykraft, the project's
-Kafka-compatible broker. `ours(tool, target, ...)` runs one of tinykraft's tools, `theirs` runs Kafka's tool of that name, and
-`output` asserts success and returns the lines. `kafka_jars` provides Apache Kafka and its tools. `soak_after(n, cases)` leaves
-all but the first n cases to the slow soak tier.
+A feature level is a number in the cluster's metadata that turns on a format or protocol. `ours(tool, target, ...)` runs one of
+tinykraft's tools, `theirs` runs Kafka's tool of that name, and `output` asserts success and returns the lines.
 """
 
 import re

@@ -1,7 +1,7 @@
 """librdkafka with `client.rack` reads from the replica in its rack (KIP-392), and goes on when that replica is moved away.
 
 The test runs against two brokers of tinykraft ("ours") and of Apache Kafka. Broker 1, the leader, is in rack "a", and broker 2 in
-rack "b". `soak_after(n, cases)` leaves all but the first n cases to the slow soak tier.
+rack "b".
 """
 
 import json

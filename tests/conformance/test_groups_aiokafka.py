@@ -1,8 +1,4 @@
-"""Conformance tests of consumer groups with aiokafka, which uses old API versions, against tinykraft and Apache Kafka.
-
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
-"""
+"""Conformance tests of consumer groups with aiokafka, which uses old API versions, against tinykraft and Apache Kafka."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

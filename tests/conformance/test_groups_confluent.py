@@ -1,7 +1,5 @@
 """Conformance tests of rebalances, dead members and commits with confluent-kafka, against tinykraft and Apache Kafka.
 
-The `target` fixture runs each test once against tinykraft ("ours"), the project's Kafka-compatible broker, and once against
-Apache Kafka. `target.fresh(prefix)` returns an unused name, and `make_topic(partitions)` creates a topic and returns its name.
 SHORT_SESSION_MS is for a member whose session timeout the test waits out.
 """
 

@@ -1,9 +1,6 @@
 """Conformance tests of the classic group protocol with raw requests, against tinykraft and Apache Kafka.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
-version)` sends a request, by default in its newest version, and returns the response. `send` and `receive` do the two halves
-separately, and `is_answered(seconds)` says whether a response arrives in that time.
+`send` and `receive` do the two halves separately, and `is_answered(seconds)` says whether a response arrives in that time.
 """
 
 import time

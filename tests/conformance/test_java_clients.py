@@ -2,8 +2,7 @@
 
 Each scenario prints its results, which must equal the lines listed here.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`target.fresh(prefix)` returns an unused name. The fixture `kafka_jars` skips a test if Apache Kafka's jars are missing.
+The fixture `kafka_jars` skips a test if Apache Kafka's jars are missing.
 """
 
 from pathlib import Path

@@ -2,9 +2,8 @@
 
 The last test checks the commands whose output is identical for both brokers once ids and ports are masked.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `ours`
-and `apache_kafka` are those two brokers. `make_topic(partitions, **settings)` creates a topic and returns its name. `Member` is a
-confluent-kafka consumer in a group, `send` produces values, and `eventually` waits for a condition.
+`ours` and `apache_kafka` are those two brokers. `Member` is a confluent-kafka consumer in a group, `send` produces values, and
+`eventually` waits for a condition.
 """
 
 import re

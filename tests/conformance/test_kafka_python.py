@@ -1,8 +1,4 @@
-"""Unmodified kafka-python against our broker and against Apache Kafka.
-
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `target.fresh(prefix)` returns an unused name.
-"""
+"""Unmodified kafka-python against our broker and against Apache Kafka."""
 
 import time
 import warnings

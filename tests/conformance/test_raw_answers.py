@@ -2,10 +2,7 @@
 
 They check the error codes and fields that real clients hide or never ask for.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
-version)` sends a request, by default in its newest version, and returns the response. A `Record` is (offset, timestamp, key,
-value).
+A `Record` is (offset, timestamp, key, value).
 """
 
 import time

@@ -1,9 +1,4 @@
-"""Conformance tests of a topic's `compression.type` and of ListConfigResources, against tinykraft and Apache Kafka.
-
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
-version)` sends a request, by default in its newest version, and returns the response.
-"""
+"""Conformance tests of a topic's `compression.type` and of ListConfigResources, against tinykraft and Apache Kafka."""
 
 from collections.abc import Callable
 

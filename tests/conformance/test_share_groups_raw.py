@@ -1,9 +1,6 @@
 """Conformance tests of share groups (KIP-932) with raw requests: membership, offsets, and the share coordinator's stored state.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
-version)` sends a request, by default in its newest version, and returns the response. `built` makes a request from plain values,
-and `configure` gives a group short heartbeat intervals.
+`built` makes a request from plain values, and `configure` gives a group short heartbeat intervals.
 """
 
 import uuid

@@ -1,9 +1,8 @@
 """Compares `tinykraft share-groups` with Kafka's tool on both brokers, and checks the share group records on disk.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `ours`
-and `theirs` run our tool and Kafka's, and `both` asserts that they print the same lines and returns them. `Group` sends raw
-requests about a share group, and its `beat` is a member's heartbeat. `dumped` returns the output of Kafka's dump-log tool, and
-`records` parses it into (key, value) pairs. `soak_after(1, values)` moves all parameters but the first to the slow soak tier.
+`ours` and `theirs` run our tool and Kafka's, and `both` asserts that they print the same lines and returns them. `Group` sends
+raw requests about a share group, and its `beat` is a member's heartbeat. `dumped` returns the output of Kafka's dump-log tool,
+and `records` parses it into (key, value) pairs.
 """
 
 import shutil

@@ -1,7 +1,7 @@
 """Conformance tests of requests that a lenient broker would serve differently: waits, timeouts, repeats and values.
 
-The fixture `target` is a running broker: each test runs once against tinykraft and once against Apache Kafka. `Raw` is one
-connection without retries, `led_topic(partitions, **settings)` creates a topic, and `built` makes a request from plain values.
+`Raw` is one connection without retries, `led_topic(partitions, **settings)` creates a topic, and `built` makes a request from
+plain values.
 """
 
 from typing import Any

@@ -1,9 +1,6 @@
 """Transactions with unmodified clients, against our broker and against Apache Kafka.
 
 Each client commits and aborts records and offsets, is fenced by its successor, and reads with both isolation levels.
-
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
-`make_topic(partitions, **settings)` creates a topic and returns its name. `target.fresh(prefix)` returns an unused name.
 """
 
 import asyncio

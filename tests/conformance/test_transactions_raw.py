@@ -2,10 +2,6 @@
 
 They cover the old protocol (`OLD`), version 2 of KIP-890 (`NEW`), old API versions, and every error code.
 
-The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `Raw`
-is one connection without retries: `ask(request, version)` sends a request, by default in its newest version, and returns the
-response.
-
 A `Transactor` is a producer made of raw requests. Its methods return the name of the error code, and their keyword arguments
 override request fields. `produce` and `commit_offset` send only that one request, whereas `write` and `send_offset` first add the
 partition or the group to the transaction, as a real client does. `described` returns the DescribeTransactions result.

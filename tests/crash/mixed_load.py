@@ -39,11 +39,12 @@ TOPICS = {
 
 
 def run(cluster: Cluster, command: str, *arguments: str) -> int:
+    """Run a `tinykraft` command, and return its exit status."""
     return cli.main([command, "--bootstrap-server", cluster.bootstrap_servers, *arguments])
 
 
 class MixedLoad:
-    """Creates the topics and starts the clients, which end with `stack`."""
+    """Creates the topics and starts every kind of client. The clients end with `stack`."""
 
     def __init__(self, cluster: Cluster, directory: Path, stack: ExitStack) -> None:
         self._cluster, servers = cluster, cluster.bootstrap_servers

@@ -5,9 +5,8 @@ every acknowledged record is there once and in order, the group is at the end, a
 agree, and Kafka's own dump-log finds nothing in any of their files. BOARD_SEED repeats a sequence of faults; BOARD_CHAOS_FAULTS
 makes a longer one.
 
-`Load` runs producers and a consumer group, and records what was acknowledged to them (the ledger). `Faults.make` injects one
-fault, confirms its effect and repairs it. `settle` stops the load and asserts that every acknowledged record is stored once and
-in order. The `*_problems` functions inspect the files of the stopped brokers.
+`Faults.make` injects one fault, confirms its effect and repairs it. The `*_problems` functions inspect the files of the stopped
+brokers.
 """
 
 import os

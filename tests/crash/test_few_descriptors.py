@@ -3,7 +3,6 @@
 `ulimit -n` sets both the soft and the hard limit, so a broker cannot raise it.
 
 The checks are in the program crash/few_descriptors.py, which starts the brokers, produces, consumes, and exits with 0 on success.
-`soak_after(1, values)` moves all parameters but the first to the slow soak tier.
 """
 
 import subprocess

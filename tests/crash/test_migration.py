@@ -2,11 +2,7 @@
 
 With BOARD_MIGRATIONS=200, random nodes change to random kinds instead, half of them by kill -9. BOARD_SEED repeats a sequence.
 
-`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `Load` runs producers
-and a consumer group, and records what was acknowledged to them (the ledger). `settle` stops the load and asserts that every
-acknowledged record is stored once and in order. `refusals` creates, alters and deletes a topic through one broker, and returns
-the errors. `directory_problems` lists the differences between the replicas' files. `dump_log_problems` lists what Kafka's
-dump-log tool finds wrong in data directories.
+`refusals` creates, alters and deletes a topic through one broker, and returns the errors.
 """
 
 import os

@@ -3,11 +3,9 @@
 Each node coordinates one consumer group and one share group, so each implementation loads what the other has written, and in a
 mixed cluster the state of share partitions passes between them in both directions.
 
-`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. A `Member` (consumer
-group) or a `Sharer` (share group) is a thread that reads as the only member of its group. Its `done` has the values whose commit
-or acknowledgement was confirmed, and `problems` reports any that came again. `run` runs a `tinykraft` command and returns its
-exit status. `migrate check --back` tests whether tinykraft can take over again. `dump_log_problems` lists what Kafka's dump-log
-tool finds wrong in data directories.
+A `Member` (consumer group) or a `Sharer` (share group) is a thread that reads as the only member of its group. Its `done` has the
+values whose commit or acknowledgement was confirmed, and `problems` reports any that came again. `migrate check --back` tests
+whether tinykraft can take over again.
 """
 
 from collections.abc import Iterator

@@ -1,11 +1,7 @@
 """Migrates clusters with separate controllers or a dynamic quorum to Apache Kafka and back, guided by `migrate check`.
 
 `tinykraft migrate check` lists what prevents a migration, and prints the order in which to switch the remaining nodes. A dynamic
-quorum (KIP-853) can change its voters at run time. `EitherKind` restarts a node on its own directory as either "kind" of broker:
-`OURS` (tinykraft) or `KAFKA`. `Load` runs producers and a consumer group, and records what was acknowledged to them (the ledger).
-`settle` stops the load and asserts that every acknowledged record is stored once and in order. `refusals` tries admin requests
-through one broker and returns the errors. `directory_problems` lists the differences between the replicas' files.
-`dump_log_problems` lists what Kafka's dump-log tool finds wrong in data directories.
+quorum (KIP-853) can change its voters at run time. `refusals` tries admin requests through one broker and returns the errors.
 """
 
 import contextlib

@@ -1,8 +1,8 @@
 """A cluster with TLS and SASL everywhere becomes Apache Kafka node by node, and comes back: users, ACLs and quotas hold.
 
-`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `there_and_back`
-lists the steps: every node to Kafka, and then back. `client(user)` gives a user's client settings, by default the super user's.
-`write` produces to each partition and returns the names of the outcomes, and `configs` runs `tinykraft configs`.
+`there_and_back` lists the steps: every node to Kafka, and then back. `client(user)` gives a user's client settings, by default
+the super user's. `write` produces to each partition and returns the names of the outcomes, and `configs` runs
+`tinykraft configs`.
 """
 
 from contextlib import closing

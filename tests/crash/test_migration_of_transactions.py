@@ -3,10 +3,8 @@
 Every node leads a partition of each topic and coordinates a producer of each client, so in a mixed cluster markers and
 verification pass between the two kinds in both directions.
 
-librdkafka speaks the old transaction protocol, and Java version 2 (KIP-890). `EitherKind` restarts a node on its own directory as
-either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `Producers.do(transactional id, step, …)` performs one step of a
-transaction, and `visible` returns the values that a consumer can read in each partition. `run` runs a `tinykraft` command and
-returns its exit status. `dump_log_problems` lists what Kafka's dump-log tool finds wrong in data directories.
+librdkafka speaks the old transaction protocol, and Java version 2 (KIP-890). `Producers.do(transactional id, step, …)` performs
+one step of a transaction, and `visible` returns the values that a consumer can read in each partition.
 """
 
 from collections.abc import Iterator

@@ -3,9 +3,7 @@
 No acknowledged record is lost or doubled, and no committed offset changes (`mixed_load`). The clients are not told of the new
 nodes. At the end the new directories agree, with their indexes of aborted transactions.
 
-`MixedLoad` runs every kind of client. Its `change()` keeps a transaction open during a block and then checks it, and `finish()`
-asserts that no acknowledged record is lost or duplicated. `run` runs a `tinykraft` command and returns its exit status.
-`decommission` moves all replicas off a broker. `directory_problems` lists the differences between the replicas' files.
+`decommission` moves all replicas off a broker.
 """
 
 import itertools

@@ -1,9 +1,7 @@
 """Rolling upgrade test: three brokers of an earlier commit restart on today's code under load, then a feature level is raised.
 
 The feature is `transaction.version`, which the earlier brokers lack, so it can be raised only when all nodes are upgraded.
-`unpack(commit)` extracts the broker of that git commit, and brokers started inside `with earlier():` run that code. `Load` runs
-producers and a consumer group, and records what was acknowledged to them (the ledger). `settle` stops the load and asserts that
-every acknowledged record is stored once and in order. `visible` returns the committed values of each partition.
+`visible` returns the committed values of each partition.
 """
 
 from collections.abc import Callable, Iterator

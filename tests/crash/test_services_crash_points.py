@@ -3,10 +3,8 @@
 The board's supervisor restarts the process. `./board verify` then compares the projections, the services' databases, the log and
 the ledger of acknowledged writes. A test fails if its crash point was not reached.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. A crash point is a named place in the code where
-a process kills itself if the point is armed. `must` runs a `./board` command that has to succeed, and returns its output. `call`
-sends a REST request to a service. read-view is the service that serves posts from its projection, and says so with the header
-`X-Source: projection`. Its "origin" is the article service, which owns the posts (articles).
+A crash point is a named place in the code where a process kills itself if the point is armed. read-view's "origin" is the article
+service, which owns the posts (articles).
 """
 
 import json

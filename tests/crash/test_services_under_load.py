@@ -1,10 +1,7 @@
 """Kills brokers, Valkey and consumers of a board under load. The board must recover by itself, losing and duplicating nothing.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. Its supervisor restarts every process that dies.
-`./board load` simulates users, and records each acknowledged write in a ledger. `./board verify` compares the projections (read
-models built from events) with the services' databases and the Kafka log. It also checks the ledger. `must` runs a `./board`
-command that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP during a block. `wait_for_groups`
-returns the consumer groups that still lag.
+The board's supervisor restarts every process that dies. `./board load` simulates users, and records each acknowledged write in a
+ledger. `./board verify` also checks the ledger. `wait_for_groups` returns the consumer groups that still lag.
 """
 
 import os

@@ -1,10 +1,4 @@
-"""Upgrades a cluster from an old release node by node under load, then adds a broker and enables the dynamic quorum (KIP-853).
-
-`unpack(commit)` extracts the broker of that git commit, and brokers started inside `with earlier():` run that code. `MixedLoad`
-runs every kind of client. Its `change()` keeps a transaction open during a block and then checks it, and `finish()` asserts that
-no acknowledged record is lost or duplicated. `run` runs a `tinykraft` command and returns its exit status. `directory_problems`
-lists the differences between the replicas' files.
-"""
+"""Upgrades a cluster from an old release node by node under load, then adds a broker and enables the dynamic quorum (KIP-853)."""
 
 from collections import Counter
 from contextlib import ExitStack

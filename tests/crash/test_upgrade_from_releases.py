@@ -1,10 +1,6 @@
 """Three brokers of each recent release are restarted on today's code one by one, under load, and lose nothing.
 
-Each release is given as a git commit. `unpack(commit)` extracts the broker of that git commit, and brokers started inside `with
-earlier():` run that code. `cluster.restart` then starts a node on today's code. `MixedLoad` runs every kind of client. Its
-`change()` keeps a transaction open during a block and then checks it, and `finish()` asserts that no acknowledged record is lost
-or duplicated. `run` runs a `tinykraft` command and returns its exit status. `directory_problems` lists the differences between
-the replicas' files.
+Each release is given as a git commit. `cluster.restart` then starts a node on today's code.
 """
 
 from contextlib import ExitStack

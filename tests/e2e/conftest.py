@@ -19,6 +19,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def own_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    """A running board on tinykraft, which the tests of a session share."""
     with embedded_board(tmp_path_factory.mktemp("board")) as board:
         yield board
 
@@ -37,6 +38,7 @@ def apache_kafka_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Emb
 
 @pytest.fixture(scope="session", params=["given"] if given_board() else soak_after(1, ["own_board", "apache_kafka_board"]))
 def board(request: pytest.FixtureRequest) -> RunningBoard:
+    """The board that the environment names, or else `own_board` and, in the soak tier, `apache_kafka_board`."""
     given = given_board()
     if given is not None:
         return given

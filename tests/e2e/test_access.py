@@ -1,8 +1,4 @@
-"""End-to-end test that `./board suspend` invalidates a member's token in every service.
-
-`own_board` is the running application (services and brokers), which the tests of a session share. `ask(service, method, path)`
-sends a REST request. `must` runs a `./board` command that has to succeed, and returns its output.
-"""
+"""End-to-end test that `./board suspend` invalidates a member's token in every service."""
 
 import secrets
 

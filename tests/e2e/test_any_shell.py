@@ -5,8 +5,7 @@ All of these apply at once, to a copy of this checkout into whose virtual enviro
 cloned as on Windows, and has no executable file. It borrows the libraries of the environment that runs the tests, so that
 only our own packages are built.
 
-`EmbeddedBoard` starts and stops the application. `must` runs a `./board` command that has to succeed, and returns its output. The
-tests are skipped if the environment names an external board (`given_board`), which they could not control.
+`EmbeddedBoard` starts and stops the application.
 """
 
 import os

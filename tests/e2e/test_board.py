@@ -3,10 +3,9 @@
 To prove that data comes from a projection, a test stops the origins (the article and comment services, which own the data) and
 requires the header `X-Source: projection`.
 
-The fixture `board` is the whole running application. `call(service, method, path)` sends a REST request, and `made` also asserts
-success and returns the JSON. `post`, `comment` and `like` write as test users, and `page` returns HTML. read-view and popular are
-services that build projections (read models) from the events. A post is an "article" in the API. Korean titles are arbitrary
-sample text.
+The fixture `board` is the whole running application. `post`, `comment` and `like` write as test users, and `page` returns HTML.
+read-view and popular are services that build projections (read models) from the events. A post is an "article" in the API. Korean
+titles are arbitrary sample text.
 """
 
 import json

@@ -1,9 +1,7 @@
 """End-to-end tests of `./board brokers add` and `remove`, which resize the Kafka cluster of the running application (a board).
 
-`must` runs a `./board` command that has to succeed, and returns its output; `run` allows a failure. `Membership` is the board's
-record of its broker ids, in which `adding` and `removing` name the broker of an unfinished command. A drill is a scripted failure
-experiment; the drill `new-broker` adds and removes a fourth broker under load. The tests are skipped if the environment names an
-external board (`given_board`), which they could not control.
+`Membership` is the board's record of its broker ids, in which `adding` and `removing` name the broker of an unfinished command. A
+drill is a scripted failure experiment; the drill `new-broker` adds and removes a fourth broker under load.
 """
 
 import shutil

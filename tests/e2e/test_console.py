@@ -1,7 +1,7 @@
 """Checks that the tables of the console's pages match the output of Kafka's own tools, on tinykraft and on Apache Kafka.
 
-The console is the part of the web site that shows Kafka's state. The fixture `board` is the whole running application, and `tool`
-runs one of Kafka's command line tools. "popular" is one of the application's consumer groups.
+The fixture `board` is the whole running application, and `tool` runs one of Kafka's command line tools. "popular" is one of the
+application's consumer groups.
 """
 
 import re

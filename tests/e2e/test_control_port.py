@@ -1,8 +1,7 @@
 """Starts drills (failure experiments) through the supervisor's control port, and checks recovery when one is killed.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. Its supervisor runs these processes, and accepts
-orders over HTTP on the control port. A drill can pause brokers, and can "hold" a process, which keeps it down. The tests are
-skipped if the environment names an external board (`given_board`), which they could not control.
+The supervisor runs a board's processes, and accepts orders over HTTP on the control port. A drill can pause brokers, and can
+"hold" a process, which keeps it down.
 """
 
 import json

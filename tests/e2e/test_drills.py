@@ -2,11 +2,9 @@
 
 With a single replica, three of the drills must observe that the guarantee does not hold.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. `must` runs a `./board` command that has to
-succeed, and returns its output. A drill's `Run` has an `outcome` with three entries: `facts` are its measurements, `answer` is
-its result, and `holds` says whether the guarantee held. In `DRILLS`, `claim` is the expected result, and `single` is set if the
-drill can also run with one replica. The tests are skipped if the environment names an external board (`given_board`), which they
-could not control.
+A drill's `Run` has an `outcome` with three entries: `facts` are its measurements, `answer` is its result, and `holds` says
+whether the guarantee held. In `DRILLS`, `claim` is the expected result, and `single` is set if the drill can also run with one
+replica.
 """
 
 import asyncio

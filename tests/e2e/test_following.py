@@ -1,9 +1,8 @@
 """End-to-end tests of following boards and posts, and of the mail that results, on a members-only site with its own mail server.
 
-`club` is the whole running application. `must` runs a `./board` command that has to succeed, and returns its output; `run` allows
-a failure. `./board verify` compares the projections (read models built from events) with the services' databases and the Kafka
-log. A `Member` is a new, logged-in user: `send` submits a form, `get` opens a page, and `wait_for_badge` waits for the count of
-unseen notifications. Korean titles and texts are arbitrary samples, which the mails must repeat.
+`club` is the whole running application. A `Member` is a new, logged-in user: `send` submits a form, `get` opens a page, and
+`wait_for_badge` waits for the count of unseen notifications. Korean titles and texts are arbitrary samples, which the mails must
+repeat.
 """
 
 import email

@@ -1,9 +1,6 @@
 """Tests of the board without a checkout: its wheel is installed in an empty environment and run from another project's shell.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. A "member" is one of the Python projects in this
-repository. `build` makes wheels, and `install` returns the Python of a new virtual environment with the given packages.
-`must(directory, *command)` runs a command that has to succeed and returns its output; `run` allows a failure. A board's own
-`must` and `run` do the same for `board` commands.
+A "member" is one of the Python projects in this repository.
 """
 
 import re

@@ -2,8 +2,7 @@
 
 The services read-view and popular keep projections (read models) in Valkey. A periodic job compares them with the service that
 owns the data (the origin), and `./board jobs` queues that job now. The test runs the whole application on tinykraft (`own_board`)
-and on Apache Kafka. `made(service, method, path)` sends a REST request that has to succeed, and returns the JSON. `must` runs a
-`./board` command that has to succeed, and returns its output.
+and on Apache Kafka.
 """
 
 import json

@@ -1,9 +1,6 @@
 """Compares the output of `./board groups` on a running board with that of Kafka's consumer-groups tool.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. `made(service, method, path)`
-sends a REST request that has to succeed, and returns the JSON. `must` runs a `./board` command that has to succeed, and returns
-its output. `GROUPS` are the services' consumer groups, and `ORIGINS` the services that publish posts and comments through an
-outbox.
+`GROUPS` are the services' consumer groups, and `ORIGINS` the services that publish posts and comments through an outbox.
 """
 
 import pytest

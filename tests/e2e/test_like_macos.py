@@ -1,7 +1,6 @@
 """Takes a whole board through its commands while its processes imitate macOS. This does not replace a run on a Mac.
 
-`EmbeddedBoard` starts the board with the real launcher. `must` runs a `./board` command that has to succeed, and returns its
-output. `noted` lists what the imitation has recorded in all processes.
+`EmbeddedBoard` starts the board with the real launcher. `noted` lists what the imitation has recorded in all processes.
 """
 
 import socket

@@ -1,11 +1,8 @@
 """Loses each store of a board in turn, or restores it from an older copy. The board must report it, and be repairable.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. Its stores are the directories of the brokers,
-of Valkey, of the signing keys, and of each service's database. `./board republish` repairs the Kafka log by publishing the
-databases' state again. `./board verify` compares the projections (read models built from events) with the services' databases and
-the Kafka log. `must` runs a `./board` command that has to succeed, and returns its output; `run` allows a failure. `made(service,
-method, path)` sends a REST request that has to succeed, and returns the JSON. `noticed` returns the services that warn that their
-database and the log disagree.
+A board's stores are the directories of the brokers, of Valkey, of the signing keys, and of each service's database.
+`./board republish` repairs the Kafka log by publishing the databases' state again. `noticed` returns the services that warn that
+their database and the log disagree.
 """
 
 import shutil

@@ -1,10 +1,7 @@
 """Notifications on a real board, as a browser without JavaScript gets them.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. `must` runs a `./board` command
-that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP during a block. `./board verify` compares the
-projections (read models built from events) with the services' databases and the Kafka log. The badge is the count of unseen
-notifications on every page. A notification is "seen" once the list was opened, and "read" once it was followed. Korean names and
-texts are arbitrary samples.
+The badge is the count of unseen notifications on every page. A notification is "seen" once the list was opened, and "read" once
+it was followed. Korean names and texts are arbitrary samples.
 """
 
 import re

@@ -1,8 +1,6 @@
 """The metrics of a real board, and its traces as an OTLP collector receives them.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. A service's "worker" is its background process,
-which consumes events or runs tasks. `stopped` pauses processes with SIGSTOP during a block. `must` runs a `./board` command that
-has to succeed, and returns its output.
+A service's "worker" is its background process, which consumes events or runs tasks.
 """
 
 import re

@@ -3,9 +3,7 @@
 Its writes become events, so afterwards every consumer must have caught up, and `./board verify` must find that the projections
 (read models) agree with the databases.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. Its "boards" are the site's
-forums. `ask(service, method, path)` sends a REST request. `made` also asserts success and returns the JSON. `must` runs a
-`./board` command that has to succeed, and returns its output.
+In the API, "boards" are the site's forums.
 """
 
 import subprocess

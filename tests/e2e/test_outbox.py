@@ -4,8 +4,7 @@ The project has our wheel and what that needs, and none of the board's other pac
 
 The guide adds our library `servicekit`: a view writes an order and its event in one transaction (the outbox), and a worker sends
 the event to Kafka and consumes it to create a parcel. BOARD_CRASH_AT names a place in that library at which the process kills
-itself. `build` makes wheels, and `install` returns the Python of a new virtual environment with the given packages.
-`must(directory, *command)` runs a command that has to succeed and returns its output; `run` allows a failure.
+itself.
 """
 
 import json

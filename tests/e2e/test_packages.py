@@ -1,9 +1,7 @@
 """Installs our wheels in an empty environment, and uses them from a project that has its own package called `broker`.
 
 The wheel `tinykraft` is our Kafka broker, with a pytest plugin that provides `kafka_cluster` and `kafka_topic`. It bundles a
-private copy of our protocol library `tinykraft-wire`, which is also a wheel of its own (a "member" of this repository). `build`
-makes wheels, and `install` returns the Python of a new virtual environment with the given packages. `must(directory, *command)`
-runs a command that has to succeed and returns its output; `run` allows a failure.
+private copy of our protocol library `tinykraft-wire`, which is also a wheel of its own (a "member" of this repository).
 """
 
 import sys

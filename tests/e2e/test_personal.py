@@ -1,8 +1,6 @@
 """End-to-end test of the operator's commands that make a password reset link and delete an account in every service.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. `ask(service, method, path)`
-sends a REST request. `must` runs a `./board` command that has to succeed, and returns its output. The read-view service serves
-posts from a projection, which follows the events.
+The read-view service serves posts from a projection, which follows the events.
 """
 
 import secrets

@@ -1,9 +1,8 @@
 """End-to-end tests of uploaded pictures: when they are served, and what moderation, purge, backup and restore do to them.
 
 A picture is public only while a visible post or comment of its uploader embeds it. `board` is the whole running application, and
-`AUTHOR` the number of its default test user. `made(service, method, path)` sends a REST request that has to succeed, and returns
-the JSON. `must` runs a `./board` command that has to succeed, and returns its output. `./board purge` erases deleted content from
-all files. `shows_scene` checks that an image is the test `photo`, upright. Korean texts are arbitrary samples.
+`AUTHOR` the number of its default test user. `shows_scene` checks that an image is the test `photo`, upright. Korean texts are
+arbitrary samples.
 """
 
 from pathlib import Path

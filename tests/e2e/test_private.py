@@ -1,10 +1,7 @@
 """Leak test: a guest, a suspended member and a member request a private post on every route of every service.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. Its site, and each forum in it (also called a
-board), has a `reading` policy: "everybody", "members" or "staff". `routes` maps each (service, URL pattern) to whether the route
-declares a rule for who may read it. `ask(service, method, path)` sends a REST request. `made` also asserts success and returns
-the JSON. `must` runs a `./board` command that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP
-during a block.
+The site, and each forum in it (also called a board), has a `reading` policy: "everybody", "members" or "staff". `routes` maps
+each (service, URL pattern) to whether the route declares a rule for who may read it.
 """
 
 import re

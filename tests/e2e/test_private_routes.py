@@ -1,8 +1,7 @@
 """Checks that a post moved to a staff board disappears from all REST routes at once, even while the consumers are paused.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. A "staff board" is a forum that
-only staff may read. `ask` and `call` send a REST request to a service (`call` signs writes with a test user's token), and `made`
-also asserts success and returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
+A "staff board" is a forum that only staff may read. `ask` and `call` send a REST request to a service (`call` signs writes with a
+test user's token), and `made` also asserts success and returns the JSON.
 """
 
 import secrets

@@ -1,8 +1,6 @@
 """End-to-end tests of a board with a public URL: its first set-up, restarts, and its health when the URL is wrong.
 
-`embedded_board` starts the whole application (a board) with `./board up`. `must` runs a `./board` command that has to succeed,
-and returns its output; `run` allows a failure. The tests are skipped if the environment names an external board (`given_board`),
-which they could not control.
+`embedded_board` starts the whole application (a board) with `./board up`.
 """
 
 import re

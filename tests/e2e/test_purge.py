@@ -2,11 +2,8 @@
 
 Each board is the test's own, because the other tests read logs from offset 0.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. A purge publishes the databases' present state
-again, deletes the older part of the Kafka log (the "cut"), and rewrites the other stores. With `--job` it runs only if something
-was deleted, and cuts only the partitions concerned. `Record` is its history. `must` runs a `./board` command that has to succeed,
-and returns its output; `run` allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and
-returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
+A purge publishes the databases' present state again, deletes the older part of the Kafka log (the "cut"), and rewrites the other
+stores. With `--job` it runs only if something was deleted, and cuts only the partitions concerned. `Record` is its history.
 """
 
 import base64

@@ -1,8 +1,6 @@
 """End-to-end test of search while its worker is paused: deleted texts are not shown, and new ones are found after it resumes.
 
-`own_board` is the running application (services and brokers), which the tests of a session share. The search worker indexes
-events, and the search service checks each hit with the article and comment services (the origins). `call` sends a REST request,
-and `made` also asserts success and returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
+The search worker indexes events, and the search service checks each hit with the article and comment services (the origins).
 """
 
 import secrets

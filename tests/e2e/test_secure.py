@@ -1,9 +1,6 @@
 """A board with TLS, logins and ACLs: on its own brokers, and on Apache Kafka with topics and rights that an operator made.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. `must` runs a `./board` command that has to
-succeed, and returns its output; `run` allows a failure. In secure mode each service logs in to Kafka as its own user. `./board
-verify` compares the projections (read models built from events) with the services' databases and the Kafka log. The tests are
-skipped if the environment names an external board (`given_board`), which they could not control.
+In secure mode each service logs in to Kafka as its own user.
 """
 
 import shutil

@@ -1,10 +1,8 @@
 """A whole board on Valkey behind Sentinel, through a failover that loses the last writes.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. The services read-view and popular keep
-projections (read models) in Valkey. The article service announces there, under "article:reading", who may read what. After the
-failover that announcement is outdated and says "public", so services must refuse to answer until the article service confirms the
-policy. `ask(service, method, path)` sends a REST request. `made` also asserts success. `stopped` pauses processes with SIGSTOP
-during a block.
+The services read-view and popular keep projections (read models) in Valkey. The article service announces there, under
+"article:reading", who may read what. After the failover that announcement is outdated and says "public", so services must refuse
+to answer until the article service confirms the policy.
 """
 
 import subprocess

@@ -1,8 +1,7 @@
 """End-to-end tests of background tasks (mail, exports, jobs) on a real board: they survive outages, kills and restores.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. The process "web worker" runs Celery tasks from
-a Kafka topic, with a share group if the cluster supports them. `MailServer` accepts mail only inside `up()`. `must` runs a
-`./board` command that has to succeed, and returns its output; `run` allows a failure.
+The process "web worker" runs Celery tasks from a Kafka topic, with a share group if the cluster supports them. `MailServer`
+accepts mail only inside `up()`.
 """
 
 import re

@@ -1,9 +1,7 @@
 """A real board whose uploads move to a bucket of MinIO and back, with verify, purge, backup and restore.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. `must` runs a `./board` command that has to
-succeed, and returns its output; `run` allows a failure. `upload` uploads a test photo, `post` embeds it in a post, `get` requests
-it, and `shows_scene` recognizes it. `./board purge` erases deleted content, and `./board verify` checks that the stores are
-consistent.
+`upload` uploads a test photo, `post` embeds it in a post, `get` requests it, and `shows_scene` recognizes it. `./board purge`
+erases deleted content, and `./board verify` checks that the stores are consistent.
 """
 
 import zipfile

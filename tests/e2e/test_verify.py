@@ -1,12 +1,8 @@
 """Checks that `./board verify` reports damage planted in Valkey, a database or the ledger. Each test undoes its damage.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. `./board verify` compares the projections (read
-models built from events) with the services' databases and the Kafka log. It also checks the ledger, a file of the writes that
-were acknowledged to `./board load`. The "origin" is the service that owns the data. read-view is the service that serves posts
-from its projection, and says so with the header `X-Source: projection`. `must` runs a `./board` command that has to succeed, and
-returns its output; `run` allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and returns
-the JSON. `follow` runs a service's manage.py command, and `noticed` returns the services that warn that their database and the
-log disagree.
+`./board verify` also checks the ledger, a file of the writes that were acknowledged to `./board load`. The "origin" is the
+service that owns the data. `follow` runs a service's manage.py command, and `noticed` returns the services that warn that their
+database and the log disagree.
 """
 
 import json

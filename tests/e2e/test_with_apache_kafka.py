@@ -1,10 +1,8 @@
 """Smoke test that the application's services also work with Apache Kafka in place of tinykraft, our own broker. The soak tier
 also runs all of `test_board.py` there.
 
-`apache_kafka_board` is the whole running application. read-view is the service that serves posts from its projection, and says so
-with the header `X-Source: projection`. `origins_stopped` pauses the article and comment services, which own the data, so the
-counts can only have come through Kafka. `./board verify` compares the projections (read models built from events) with the
-services' databases and the Kafka log.
+`apache_kafka_board` is the whole running application. `origins_stopped` pauses the article and comment services, which own the
+data, so the counts can only have come through Kafka.
 """
 
 import pytest

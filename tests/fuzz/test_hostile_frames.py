@@ -6,8 +6,7 @@ every connection was closed on purpose.
 
 `generate` makes a request in a style: "plain" has random values, and "lowest", "highest" and "defaults" have boundary values.
 `mutate` damages bytes, and `framed` prefixes their length. `send_each` sends each payload on its own connection and returns the
-bytes received, which `answers_in` splits into responses. `decode_answer` raises on a malformed response. `soak_after(1, values)`
-moves all parameters but the first to the slow soak tier.
+bytes received, which `answers_in` splits into responses. `decode_answer` raises on a malformed response.
 """
 
 import random

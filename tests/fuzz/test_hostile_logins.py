@@ -1,8 +1,7 @@
 """Fuzz tests of SASL logins and JAAS text: parsers accept or reject without crashing, and nobody logs in without the secret.
 
 A `SaslLogin` is the client's side of a SASL mechanism, and a `Mechanism` the broker's. `mutate` damages bytes at random, `framed`
-prefixes their length, and `IdentityProvider` is a fake OAuth server. `soak_after(1, values)` moves all parameters but the first
-to the slow soak tier.
+prefixes their length, and `IdentityProvider` is a fake OAuth server.
 """
 
 import contextlib

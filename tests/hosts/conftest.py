@@ -16,5 +16,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Network]:
+    """A private network whose hosts are Linux network namespaces.
+
+    A socket opened in `host(name).entered()` belongs to that host.
+    """
     with private_network(tmp_path) as made:
         yield made

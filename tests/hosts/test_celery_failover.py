@@ -1,8 +1,7 @@
 """Failover test of our Kafka transport for Celery: delayed tasks and broadcasts must arrive although their broker hangs.
 
 The transport reads these two kinds of message from topics of their own, with its own fetches instead of a share consumer, so they
-need their own test. `network` is a private network of Linux network namespaces (hosts), and sockets opened inside
-`host(name).entered()` belong to that host. `ClusterOnHosts` runs three brokers there. `PROMISED_SECONDS` is the limit of 20 s.
+need their own test. `ClusterOnHosts` runs three brokers on the hosts of `network`. `PROMISED_SECONDS` is the limit of 20 s.
 """
 
 import time

@@ -1,8 +1,7 @@
 """Failover test: with the settings of docs/reliability.md, Java clients recover from a hanging or unreachable broker in time.
 
-`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
-that host. `ClusterOnHosts` runs three brokers there. `Programs` starts Kafka's VerifiableProducer, whose values count from 0, and
-VerifiableConsumer. `CLASSIC` and `CONSUMER` are the two group protocols, and `PROMISED_SECONDS` is 20.
+`ClusterOnHosts` runs three brokers on the hosts of `network`. `Programs` starts Kafka's VerifiableProducer, whose values count
+from 0, and VerifiableConsumer. `CLASSIC` and `CONSUMER` are the two group protocols, and `PROMISED_SECONDS` is 20.
 """
 
 import time

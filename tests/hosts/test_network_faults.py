@@ -1,10 +1,8 @@
 """Checks that a cluster loses no acknowledged record when packets are lost, delayed or blocked, or nodes change addresses.
 
-`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
-that host. `running_load` runs producers and a consumer group on hosts of their own; kafka-python writes the partition
-`OTHER_CLIENT`, and librdkafka the others. `wait_for_progress` waits until more records are acknowledged and consumed, and
-`check_ledger` asserts that each acknowledged record is stored once and in order. `load.silences` has each producer's longest
-wait.
+`running_load` runs producers and a consumer group on hosts of their own; kafka-python writes the partition `OTHER_CLIENT`, and
+librdkafka the others. `wait_for_progress` waits until more records are acknowledged and consumed, and `check_ledger` asserts that
+each acknowledged record is stored once and in order. `load.silences` has each producer's longest wait.
 """
 
 from collections.abc import Iterator

@@ -1,8 +1,7 @@
 """Power cuts of all nodes and an unclean election, with real processes and disks that lose what was not fsynced.
 
-`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
-that host. `ClusterOnHosts` runs three brokers there, each with its own disk. `running_load` runs producers and a consumer group,
-and `check_ledger` asserts that each acknowledged record is stored once and in order.
+`ClusterOnHosts` runs three brokers on the hosts of `network`, each with its own disk. `running_load` runs producers and a
+consumer group, and `check_ledger` asserts that each acknowledged record is stored once and in order.
 """
 
 from confluent_kafka import Producer

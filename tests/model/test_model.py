@@ -1,9 +1,8 @@
 """Model-based test of access control: after random actions, a real board must show exactly what a model allows. See README.md.
 
-A board is the whole running application: its services, Kafka brokers and Valkey. A `Run` holds a board and the model, which
-tracks who may read what. `Steps` are the users' and the operator's actions, each applied to both, and `sweep` reads every route
-and compares it with the model. With `races`, a step does not wait until its events are consumed. `routes.CHECKED` and `NOT_READ`
-classify the routes that the test does and does not read.
+A `Run` holds a board and the model, which tracks who may read what. `Steps` are the users' and the operator's actions, each
+applied to both, and `sweep` reads every route and compares it with the model. With `races`, a step does not wait until its events
+are consumed. `routes.CHECKED` and `NOT_READ` classify the routes that the test does and does not read.
 """
 
 import os

@@ -92,7 +92,10 @@ class _Server(LocalHTTPServer):
 
 
 class BoardServices:
-    """The services on one port, told apart by the first part of the path."""
+    """The services on one port, told apart by the first part of the path.
+
+    `now` has their data, `down` names those that fail, and `asked` lists the requests as (service, method, path).
+    """
 
     def __init__(self) -> None:
         self.now = State()
@@ -140,7 +143,7 @@ class BoardServices:
         self._server.server_close()
 
     def hold(self) -> None:
-        """Freeze read-view and popular at the present state."""
+        """Freeze read-view and popular at the present state, as if their Kafka consumers lagged."""
         self._held = copy.deepcopy(self.now)
 
     def release(self) -> None:
@@ -151,7 +154,7 @@ class BoardServices:
         return self._held or self.now
 
     def article(self, *, writer_id: int | str = 7, at: datetime | None = None, **given: Any) -> Json:
-        """A new article."""
+        """Add a post, and return it as a dict that a test may change."""
         time_ = format_time(at or datetime.now(UTC))
         self._last_id += 1
         article = {
@@ -176,7 +179,7 @@ class BoardServices:
         return article
 
     def comment(self, article_id: str, *, parent_id: str | None = None, writer_id: int | str = 7, **given: Any) -> Json:
-        """A new comment, in its place in the thread."""
+        """Add a comment in its place in the thread, and return it as a dict that a test may change."""
         self._last_id += 1
         thread = self.now.comments.setdefault(article_id, [])
         parent = next((candidate for candidate in thread if candidate["id"] == parent_id), None)

@@ -21,7 +21,10 @@ MINUTE = timedelta(minutes=1)
 
 @dataclass
 class History:
-    """The events of one article. Each method takes the time of its event, by default a minute after the previous one."""
+    """The events of one article. Each method takes the time of its event, by default a minute after the previous one.
+
+    Each records its event, and returns it. The text is "본문", the writer is user 5, and the first comment has the id "1001".
+    """
 
     article_id: str
     board_id: str = "1"

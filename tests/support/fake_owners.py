@@ -50,6 +50,7 @@ class FakeOwners:
         return [asked.path for asked in self.requests]
 
     def know(self, *histories: History) -> None:
+        """Respond from these histories."""
         self.histories |= {history.article_id: history for history in histories}
 
     def stop(self) -> None:

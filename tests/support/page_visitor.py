@@ -11,7 +11,7 @@ PASSWORD = "outbox before broker"
 
 
 class Page:
-    """A response, with helpers for reading its HTML."""
+    """A response with its `status` and `html`, and helpers for reading that."""
 
     def __init__(self, response: Any) -> None:
         self.response = response
@@ -25,11 +25,15 @@ class Page:
 
     @property
     def location(self) -> str:
+        """The target of a redirect."""
         return str(self.response["Location"])
 
 
 class Visitor:
-    """A browser without JavaScript: it keeps cookies, and sends forms with the token that was in them."""
+    """A browser without JavaScript: it keeps cookies, and sends forms with the token that was in them.
+
+    It wraps Django's test client. Pages are in Korean by default.
+    """
 
     def __init__(self, language: str = "ko") -> None:
         from django.test import Client
@@ -38,10 +42,11 @@ class Visitor:
         self.id = ""
 
     def get(self, path: str) -> Page:
+        """Request a page. `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member."""
         return Page(self.client.get(path))
 
     def post(self, path: str, form_at: str | None = None, **fields: Any) -> Page:
-        """Open the page with the form, and send it."""
+        """Submit a form with the CSRF token of the page `form_at`, which is `path` by default."""
         form = self.get(form_at or path).html
         token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', form)
         return Page(self.client.post(path, {"csrfmiddlewaretoken": token[1] if token else "", **fields}))
@@ -49,6 +54,7 @@ class Visitor:
 
 @pytest.fixture
 def guest(database: Any, services: BoardServices) -> Visitor:
+    """A visitor who is not logged in."""
     return Visitor()
 
 

@@ -39,6 +39,7 @@ class Reading:
 
 @pytest.fixture
 def reading(monkeypatch: pytest.MonkeyPatch) -> Iterator[Reading]:
+    """A fake of the reading policy, which gives the site and each board an audience: everybody, members or staff."""
     from board_rules.reading.lease import lease
 
     fake = Reading()

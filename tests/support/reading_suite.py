@@ -42,7 +42,7 @@ def client(valkey_server: ValkeyServer, settings: Any) -> Iterator[Redis]:
 
 @pytest.fixture
 def store(client: Redis, settings: Any) -> ProjectionStore:
-    """The service's live store."""
+    """The service's live store, which holds its projection."""
     return live_store()
 
 
@@ -74,6 +74,7 @@ class Feed:
         self._next = store.begin([(topic, 0) for topic in TOPICS])
 
     def deliver(self, *events: Envelope) -> None:
+        """Apply events to the projection without Kafka."""
         for event in events:
             partition = (CATALOG[event.type].topic, 0)
             step = Step(*partition, self._next[partition], self._next[partition] + 1)
@@ -94,7 +95,7 @@ def bootstrap_servers() -> Iterator[str]:
 
 @pytest.fixture
 def publish(bootstrap_servers: str) -> Callable[..., None]:
-    """Return a function that sends events to their topics."""
+    """Return a function that sends events to their topics on a real broker."""
     producer = Producer({"bootstrap.servers": bootstrap_servers, "partitioner": "murmur2_random"})
 
     def send(*events: Envelope) -> None:

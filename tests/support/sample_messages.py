@@ -124,6 +124,7 @@ def structs_within(value: Struct, version: int) -> Iterator[Struct]:
 
 
 def body_bytes(message: Message, version: int) -> bytes:
+    """Encode a message in this version."""
     return b"".join(bytes(part) for part in encode(message, version))
 
 

@@ -18,11 +18,12 @@ _numbers = itertools.count(1)
 
 
 def saying(event: Envelope, **data: Any) -> Envelope:
+    """Copy an event with other data."""
     return replace(event, data=event.data | data)
 
 
 def post(title: str = "a title", content: str = "", *, board_id: str = "1", **data: Any) -> tuple[History, Envelope]:
-    """A new article, a second newer than the one before."""
+    """Return the history and the creation event of a new article, a second newer than the one before. It is not indexed."""
     number = next(_numbers)
     history = History(str(number), board_id)
     return history, saying(history.create(BEGIN + timedelta(seconds=number), title), content=content, **data)
@@ -41,11 +42,13 @@ class Index:
         self.indexing.store.note_progress({key: Progress(offset, offset, True) for key, offset in positions.items()})
 
     def write(self, title: str = "a title", content: str = "", **more: Any) -> History:
+        """Index a new post, and return its `History`."""
         history, event = post(title, content, **more)
         self.take(event)
         return history
 
     def ask(self, q: str, **query: Any) -> dict[str, Any]:
+        """Return the response to a search."""
         answer = Client().get("/v1/search", {"q": q, **query})
         assert answer.status_code == 200, answer.content
         found: dict[str, Any] = answer.json()

@@ -123,7 +123,10 @@ _resets: dict[str, Callable[[], None]] = {}
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
-    """Django's default database as the migrations leave it. `DATABASE_URL` names it to processes that are started."""
+    """Django's default database as the migrations leave it. `DATABASE_URL` names it to processes that are started.
+
+    The test runs on SQLite and again on PostgreSQL, unless it is parametrized with one of them.
+    """
     from django.core.management import call_command
     from servicekit.ids import generator
 
@@ -246,6 +249,7 @@ class ServiceProcess:
         return self.log.read_text(encoding="utf-8")
 
     def ready(self) -> requests.Response:
+        """Request /readyz."""
         return requests.get(f"{self.url}/readyz", timeout=30)
 
     def stop(self) -> int:

@@ -29,6 +29,7 @@ def foreign_environment() -> dict[str, str]:
 
 
 def must(directory: Path, *command: str | Path) -> str:
+    """Like `run`, but assert success and return the output."""
     done = run(directory, *command)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr

@@ -27,7 +27,10 @@ def _show(path: Path) -> None:
 
 @pytest.fixture
 def start_cluster(kafka_jars: str, tmp_path: Path) -> Iterator[Callable[..., SystemCluster]]:
-    """Starts the test's cluster, with the arguments of `Cluster`. None of our nodes may log an error."""
+    """Starts the test's cluster, with the arguments of `Cluster`. None of our nodes may log an error.
+
+    It has three brokers by default.
+    """
     clusters: list[SystemCluster] = []
     with ExitStack() as stack:
 
@@ -44,7 +47,7 @@ def start_cluster(kafka_jars: str, tmp_path: Path) -> Iterator[Callable[..., Sys
 
 @pytest.fixture
 def programs(start_cluster: object, tmp_path: Path) -> Iterator[Programs]:
-    """It depends on `start_cluster`, so that the clients end before the brokers."""
+    """Starts Kafka's Java test clients. It depends on `start_cluster`, so that the clients end before the brokers."""
     (tmp_path / "programs").mkdir()
     programs = Programs(tmp_path / "programs")
     yield programs

@@ -29,7 +29,7 @@ def values_by_partition(records: Records) -> dict[int, list[str]]:
 
 
 def read_log(cluster: SystemCluster, topic: str, isolation: str = "read_committed") -> Records:
-    """The records of a topic, as librdkafka reads them from the start."""
+    """The values of a topic by (partition, offset), as librdkafka reads them from the start."""
     partitions = len(cluster.metadata(topic).topics[0].partitions)
     settings = {"group.id": "ledger", "enable.auto.commit": False, "enable.partition.eof": True, "log_level": 0}
     consumer = confluent_kafka.Consumer(cluster.client().confluent_kafka | settings | {"isolation.level": isolation})
@@ -67,7 +67,10 @@ def check_log(cluster: SystemCluster, topic: str, producer: Producer) -> Records
 
 
 def check_delivery(cluster: SystemCluster, topic: str, producer: Producer, consumers: Sequence[Consumer]) -> None:
-    """Stop the producer and check the log. The consumers must get all of it and nothing else."""
+    """Stop the producer and check the log. The consumers must get all of it and nothing else.
+
+    Each acknowledged record must be in the log once.
+    """
     if producer.running:
         producer.stop()
     log = check_log(cluster, topic, producer)

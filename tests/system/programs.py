@@ -109,6 +109,7 @@ class Producer(Program):
         return self.events("producer_send_success")
 
     def wait_for_progress(self) -> None:
+        """Wait until some more records are acknowledged."""
         goal = len(self.acknowledged) + PROGRESS
         self.wait_for(lambda: len(self.acknowledged) >= goal, "more records are acknowledged")
 
@@ -137,6 +138,7 @@ class Consumer(Program):
         return set(self._partitions)
 
     def wait_for_progress(self) -> None:
+        """Wait until it has consumed some more records."""
         goal = len(self.records) + PROGRESS
         self.wait_for(lambda: len(self.records) >= goal, "more records are consumed")
 

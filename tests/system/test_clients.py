@@ -3,12 +3,8 @@
 These are Kafka's client_compatibility_features_test, client_compatibility_produce_consume_test,
 compatibility_test_new_broker_test and compression_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. A copier copies a topic in transactions.
-Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in sync. `check_delivery` stops the producer, and
-asserts that each acknowledged record is in the log once and reached the consumers. `read_log` returns a topic's values by
-(partition, offset).
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). A copier copies a topic
+in transactions.
 """
 
 import pytest

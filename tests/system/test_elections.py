@@ -1,11 +1,6 @@
 """Elections when no in-sync replica is left: Kafka's eligible_leader_replicas_test and truncation_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `add_topic` takes a number of partitions,
-or the replicas of a partition as in "1:2:3". `check_delivery` stops the producer, and asserts that each acknowledged record is in
-the log once and reached the consumers. `check_log` checks only the log. `read_log` returns a topic's values by (partition,
-offset).
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker).
 """
 
 import os

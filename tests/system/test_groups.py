@@ -3,12 +3,9 @@
 These are Kafka's consumer_test, consumer_protocol_migration_test, consumer_rolling_upgrade_test and share_consumer_test, and the
 checks of consumer_group_command_test and share_group_command_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `CLASSIC` and `CONSUMER` (KIP-848) are
-the group protocols, and an `instance` makes a member static. Inside `cluster.failed(node, fault)` a broker is down; afterwards it
-is back in sync. `check_delivery` stops the producer, and asserts that each acknowledged record is in the log once and reached the
-consumers. `[:SHOWN]` only shortens the lists in failure messages.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `CLASSIC` and
+`CONSUMER` (KIP-848) are the group protocols, and an `instance` makes a member static. `[:SHOWN]` only shortens the lists in
+failure messages.
 """
 
 from collections import Counter

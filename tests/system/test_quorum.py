@@ -1,11 +1,7 @@
 """The metadata quorum under traffic: Kafka's quorum_reconfiguration_test and snapshot_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `controllers`
-adds nodes that are only controllers, and a dynamic quorum (KIP-853) can change its voters. `programs` starts Kafka's Java test
-clients, whose `wait_for_progress` waits for some more records. Inside `cluster.failed(node, fault)` a broker is down; afterwards
-it is back in sync. `check_delivery` stops the producer, and asserts that each acknowledged record is in the log once and reached
-the consumers.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `controllers` adds
+nodes that are only controllers, and a dynamic quorum (KIP-853) can change its voters.
 """
 
 import json

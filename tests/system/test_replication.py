@@ -3,12 +3,8 @@
 These are Kafka's replication_test, replication_replica_failure_test, round_trip_fault_test, reassign_partitions_test and
 throttling_test. The last test plants a bug in the brokers, to show that the checks notice a loss.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `add_topic` takes a number of partitions,
-or the replicas of a partition as in "1:2:3". Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in
-sync. `CUT` disconnects a broker from the others, which needs a `partitionable` cluster. `check_delivery` stops the producer, and
-asserts that each acknowledged record is in the log once and reached the consumers. Trogdor is Kafka's workload runner.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `CUT` disconnects a
+broker from the others, which needs a `partitionable` cluster. Trogdor is Kafka's workload runner.
 """
 
 import json

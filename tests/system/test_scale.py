@@ -1,10 +1,9 @@
 """Trogdor's load on very many partitions: Kafka's replica_scale_test, produce_bench_test, consume_bench_test and
 share_consume_bench_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools.
-`programs.trogdor` runs a workload of Trogdor, Kafka's load generator, in which "scale[1-50]" means the topics scale1 to scale50.
-`CLASSIC` and `CONSUMER` are the two group protocols.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `programs.trogdor` runs
+a workload of Trogdor, Kafka's load generator, in which "scale[1-50]" means the topics scale1 to scale50. `CLASSIC` and `CONSUMER`
+are the two group protocols.
 """
 
 from system.clusters import STOP, SystemCluster

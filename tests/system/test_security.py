@@ -1,10 +1,7 @@
 """Securing a running cluster: Kafka's security_rolling_upgrade_test, with the checks of authorizer_test and security_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `check_delivery` stops the producer, and
-asserts that each acknowledged record is in the log once and reached the consumers. `Credentials` makes certificates and
-passwords: its `secure` returns a broker's security settings, and `client` a user's.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `Credentials` makes
+certificates and passwords: its `secure` returns a broker's security settings, and `client` a user's.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,11 +1,8 @@
 """Kafka Streams with classic groups: Kafka's streams_smoke_test, streams_broker_bounce_test, streams_relational_smoke_test,
 streams_broker_down_resilience_test, streams_standby_replica_test and streams_static_membership_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
-starts Java programs, here the test applications that come with Kafka Streams, and `text` is their output so far. Inside
-`cluster.failed(node, fault)` a broker is down; afterwards it is back in sync. `read_log` returns a topic's values by (partition,
-offset). `check_log` also asserts that the log has each acknowledged record once.
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `programs` starts Java
+programs, here the test applications that come with Kafka Streams, and `text` is their output so far.
 """
 
 import re

@@ -1,10 +1,8 @@
 """Checks compaction, replica verification, fetching from a follower and offset lookup with Kafka's own Java tools: Kafka's
 log_compaction_test, replica_verification_test, fetch_from_follower_test and get_offset_shell_test.
 
-The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
-settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools.
-`programs.start` runs a Java class in the background, and `metric` reads a client metric from a tool's output. `add_topic` takes a
-number of partitions, or the replicas of a partition as in "1:2:3".
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `programs.start` runs a
+Java class in the background, and `metric` reads a client metric from a tool's output.
 """
 
 import re

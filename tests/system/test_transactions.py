@@ -2,9 +2,7 @@
 
 A copier is Kafka's TransactionalMessageCopier. It copies an input partition to the output in transactions of a given size, and
 aborts about a third on purpose. In group mode, a consumer group assigns the partitions. `start_cluster` starts tinykraft brokers,
-and `programs` Kafka's Java test clients. Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in sync.
-`read_log` returns a topic's values by (partition, offset). `check_log` also asserts that the log has each acknowledged record
-once.
+and `programs` Kafka's Java test clients.
 """
 
 import pytest

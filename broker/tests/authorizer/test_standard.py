@@ -1,8 +1,7 @@
 """Tests of the ACL authorizer in isolation: its decisions (compared with a naive model of Kafka's rules), cache and log.
 
 `allows(caller, permission, name)` decides on one resource; with `quiet`, a denial is neither logged nor counted. `allows_some`
-asks whether the caller has the permission on at least one resource. `SHIPPED` holds the settings of Kafka's sample
-server.properties: a single node 1 that is both broker and controller.
+asks whether the caller has the permission on at least one resource.
 """
 
 import random

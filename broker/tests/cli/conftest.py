@@ -42,7 +42,10 @@ def controller_address() -> str:
 
 @pytest.fixture(scope="session")
 def bootstrap(controller_address: str) -> Iterator[str]:
-    """The shared broker's address. It runs in its own process, because other tests make `os.fsync` fail in this one."""
+    """The address of the shared broker, node 1.
+
+    It runs in its own process, because other tests make `os.fsync` fail in this one.
+    """
     settings = {
         "advertised.listeners": "PLAINTEXT://127.0.0.1:0",
         "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller_address}",
@@ -60,6 +63,7 @@ def bootstrap(controller_address: str) -> Iterator[str]:
 
 @pytest.fixture
 def cluster(bootstrap: str) -> Iterator[Cluster]:
+    """The commands' client, connected to the shared broker."""
     with Cluster(bootstrap, "tests") as found:
         yield found
 
@@ -94,7 +98,7 @@ def run(bootstrap: str, capfdbinary: pytest.CaptureFixture[bytes], monkeypatch: 
 
 @pytest.fixture
 def make_topic(run: Run, fresh: Fresh) -> MakeTopic:
-    """A function that creates a fresh topic and returns its name."""
+    """A function that creates a fresh topic, by default with one partition, and returns its name."""
 
     def make(partitions: int = 1, *arguments: str) -> str:
         name = fresh("topic")

@@ -1,8 +1,8 @@
 """Tests the commands and `tinykraft_cluster` against a SASL_SSL broker with users from `format --add-scram` and a JAAS file.
 
-`--command-config` names a client properties file, in the format of Kafka's Java client or of librdkafka. The fixture `run` runs a
-`tinykraft` command and returns its status and output. `tinykraft_cluster` is the library that takes snapshots of a cluster's
-state for monitoring. Every password contains "s3cret", so that a leak is easy to find.
+`--command-config` names a client properties file, in the format of Kafka's Java client or of librdkafka. `tinykraft_cluster` is
+the library that takes snapshots of a cluster's state for monitoring. Every password contains "s3cret", so that a leak is easy to
+find.
 """
 
 import asyncio

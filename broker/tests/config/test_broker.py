@@ -1,8 +1,7 @@
 """Tests of `BrokerConfig` and `TopicConfig`: typed values, precedence, and the invalid settings that prevent a start.
 
-`SHIPPED` holds the settings of Kafka's sample server.properties: a single node 1 that is both broker and controller.
-`without_effect()` returns the warnings about settings that are accepted but ignored. `TopicConfig.from_overrides(broker,
-topic_settings, dynamic)` resolves a topic's settings; dynamic settings are broker settings that were changed at run time.
+`TopicConfig.from_overrides(broker, topic_settings, dynamic)` resolves a topic's settings; dynamic settings are broker settings
+that were changed at run time.
 """
 
 import re

@@ -1,8 +1,7 @@
 """Tests of the entries that DescribeConfigs returns: value, source, and synonyms (the values that would apply otherwise).
 
 `topic_entries(broker, topic_overrides, dynamic)` and `broker_entries` build the entries. Static settings come from the broker's
-start. Dynamic ones are set at run time, for this broker (`own`) or for all brokers (`cluster`). `SHIPPED` holds the settings of
-Kafka's sample server.properties: a single node 1 that is both broker and controller.
+start. Dynamic ones are set at run time, for this broker (`own`) or for all brokers (`cluster`).
 """
 
 import pytest

@@ -1,9 +1,6 @@
 """Tests that existing Kafka configurations are accepted: those of testcontainers, Confluent and Bitnami, and all defaults.
 
-`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
-returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
-single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
-ignored. `is_alone` means that the node is the only voter of its controller quorum.
+`is_alone` means that the node is the only voter of its controller quorum.
 """
 
 from pathlib import Path

@@ -1,10 +1,6 @@
 """Tests of listener settings: security protocols, per-listener overrides, and that passwords are never shown.
 
-`SHIPPED` holds the settings of Kafka's sample server.properties: a single node 1 that is both broker and controller.
-`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
-returns a warning for each `KAFKA_*` variable that is ignored. `without_effect()` returns the warnings about settings that are
-accepted but ignored. `with_secrets(environment, read_file)` adds the paths and passwords that Kafka's Docker images take from
-/etc/kafka/secrets.
+`with_secrets(environment, read_file)` adds the paths and passwords that Kafka's Docker images take from /etc/kafka/secrets.
 """
 
 import pytest

@@ -1,7 +1,4 @@
-"""Tests of config providers: values such as `${env:NAME}` or `${file:PATH:KEY}`, as Strimzi's properties files use them.
-
-`without_effect()` returns the warnings about settings that are accepted but ignored.
-"""
+"""Tests of config providers: values such as `${env:NAME}` or `${file:PATH:KEY}`, as Strimzi's properties files use them."""
 
 import ntpath
 from pathlib import Path

@@ -1,10 +1,7 @@
 """Tests of the sources of settings and their precedence: properties files, `KAFKA_*` variables and `--override`.
 
-`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
-returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
-single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
-ignored. `BY_NAME` has the supported settings, `LATER` those of Kafka that are not supported yet, and `NOT_SETTINGS` the variables
-that only the scripts of Kafka's Docker image use.
+`BY_NAME` has the supported settings, `LATER` those of Kafka that are not supported yet, and `NOT_SETTINGS` the variables that
+only the scripts of Kafka's Docker image use.
 """
 
 import pytest

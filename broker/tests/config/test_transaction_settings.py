@@ -1,7 +1,6 @@
 """Tests that the replication settings of `__transaction_state` default to values derived from `__consumer_offsets`.
 
-`SHIPPED` holds the settings of Kafka's sample server.properties: a single node 1 that is both broker and controller. Its offsets
-topic has one replica. Each case gives settings, and the expected (replication factor, min ISR).
+The offsets topic of `SHIPPED` has one replica. Each case gives settings, and the expected (replication factor, min ISR).
 """
 
 import pytest

@@ -1,9 +1,6 @@
 """Tests of unknown setting names: they give a warning, but a misspelt security setting stops the broker from starting.
 
-`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
-returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
-single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
-ignored. Values contain "s3cret" to check that no message shows them.
+Values contain "s3cret" to check that no message shows them.
 """
 
 import warnings

@@ -26,7 +26,10 @@ Assignments = Sequence[tuple[int, Sequence[int]]]
 
 
 class Cluster:
-    """The state that a decision function sees. All `brokers` are registered; those in `fenced` cannot lead."""
+    """The state that a decision function sees. All `brokers` are registered; those in `fenced` cannot lead.
+
+    The `image` is the cluster metadata. Broker n has the log directory id 100 + n.
+    """
 
     def __init__(self, brokers: Sequence[int] = (1,), fenced: Sequence[int] = (), **settings: str) -> None:
         self.image = MetadataImage()
@@ -41,16 +44,21 @@ class Cluster:
 
     @property
     def context(self) -> DecisionContext:
+        """The read-only view of the state that decision functions get."""
         return DecisionContext(
             self.image, self.image.offset + 1, self.config, self.randomness, self.sessions, CLUSTER_ID, self.now_ms
         )
 
     def replay(self, records: Sequence[Record]) -> None:
+        """Apply metadata records directly."""
         if records:
             self.image = self.image.apply(records, self.image.offset + len(records))
 
     def decide(self, decide: Callable[[Any, DecisionContext], Result[Record, Any]], request: object) -> Any:
-        """Run a decision function, check that it left the image unchanged, replay its records and return its response."""
+        """Run a decision function, check that it left the image unchanged, replay its records and return its response.
+
+        The records stay in `records`.
+        """
         before = self.image
         result = decide(request, self.context)
         assert self.image is before
@@ -62,6 +70,7 @@ class Cluster:
 def topic(
     name: str, partitions: int = 1, replication_factor: int = 1, assignments: Assignments = (), **configs: str | None
 ) -> CreatableTopic:
+    """A topic of a CreateTopics request. `topic(name, -1, -1, [(partition, replicas)])` assigns the replicas by hand."""
     return CreatableTopic(
         name=name,
         num_partitions=partitions,
@@ -74,6 +83,7 @@ def topic(
 
 
 def create(*topics: CreatableTopic, validate_only: bool = False) -> CreateTopicsRequest:
+    """Build a CreateTopics request."""
     return CreateTopicsRequest(topics=list(topics), validate_only=validate_only)
 
 
@@ -83,5 +93,5 @@ def codes(results: Sequence[Any], name: str = "name") -> list[tuple[str, str]]:
 
 
 def outcomes(results: Sequence[Any]) -> list[tuple[str, str | None]]:
-    """The name of the error code and the message of every result, in their order."""
+    """The name of the error code and the message of every result, in their order. "NONE" is success."""
     return [(ErrorCode(result.error_code).name, result.error_message) for result in results]

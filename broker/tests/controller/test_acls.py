@@ -1,11 +1,4 @@
-"""Tests of the controller's CreateAcls and DeleteAcls, and of how ACLs restrict creating, deleting and growing topics.
-
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `context` is the read-only view of the state that handlers get. `create(topic(name,
-partitions, replication_factor))` builds a CreateTopics request. `outcomes` turns results into (error name, message) pairs; the
-error "NONE" is success.
-"""
+"""Tests of the controller's CreateAcls and DeleteAcls, and of how ACLs restrict creating, deleting and growing topics."""
 
 from dataclasses import replace
 from types import SimpleNamespace

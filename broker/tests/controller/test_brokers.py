@@ -2,15 +2,8 @@
 
 Each test calls a decision function on an in-memory `Cluster`. An incarnation is one run of a broker's process.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
-state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
-[(partition, replicas)])` assigns the replicas by hand. `codes` turns results into sorted (name, error name) pairs.
-
-A fenced broker is registered but not serving, so it cannot lead. A broker's epoch identifies its registration, and its session
-lasts until it has been silent for a timeout. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still
-have every committed record. Activation is what a controller does when it becomes the quorum's leader.
+A broker's epoch identifies its registration, and its session lasts until it has been silent for a timeout. Activation is what a
+controller does when it becomes the quorum's leader.
 """
 
 from collections.abc import Sequence

@@ -2,13 +2,7 @@
 
 The expected error codes and messages are those of Apache Kafka 4.3.1, except where Kafka would ignore a setting.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
-state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
-[(partition, replicas)])` assigns the replicas by hand. `codes` turns results into sorted (name, error name) pairs. For a broker
-resource, the name "" means the default of all brokers. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR
-that still have every committed record.
+For a broker resource, the name "" means the default of all brokers.
 """
 
 import pytest

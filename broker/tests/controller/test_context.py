@@ -1,9 +1,7 @@
 """Tests of `DecisionContext`, the read-only view of the cluster that the controller's decision functions get.
 
-A decision function handles one request, and returns the response and the metadata records to append. `Cluster(broker_ids,
-fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the cluster metadata.
-`replay(records)` applies metadata records directly. `context` is the read-only view of the state that handlers get. A broker's
-epoch equals its id. A fenced broker is registered but not serving, so it cannot lead.
+A decision function handles one request, and returns the response and the metadata records to append. A broker's epoch equals its
+id.
 """
 
 from tinykraft.metadata.image import BROKER_RESOURCE

@@ -1,8 +1,6 @@
 """Tests of ControllerRegistration: which controllers may register, and what the metadata then records about them.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. The voters are the controllers that form the Raft quorum.
+The voters are the controllers that form the Raft quorum.
 """
 
 from tinykraft.controller.brokers import register_controller

@@ -1,8 +1,6 @@
 """Tests of AssignReplicasToDirs, with which an Apache Kafka broker reports the log directory of each replica.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. A broker's epoch equals its id.
+A broker's epoch equals its id.
 """
 
 from typing import Any

@@ -1,9 +1,8 @@
 """Tests of `PartitionChange`: how one change affects a partition's leader, in-sync replicas (ISR) and eligible replicas (ELR).
 
-The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still have every committed record. When a partition
-loses its last leader, `last_known_elr` records that broker. A leader that may lack committed records starts as RECOVERING. An
-ONLINE election picks a safe leader if one is needed, a PREFERRED one tries the first replica, and an UNCLEAN one accepts any live
-replica.
+When a partition loses its last leader, `last_known_elr` records that broker. A leader that may lack committed records starts as
+RECOVERING. An ONLINE election picks a safe leader if one is needed, a PREFERRED one tries the first replica, and an UNCLEAN one
+accepts any live replica.
 """
 
 import uuid

@@ -1,14 +1,7 @@
 """Tests of UpdateFeatures: which changes of feature levels are accepted, the errors for the others, and their side effects.
 
 A feature level is a number in the metadata that switches a format or protocol on for the whole cluster. Each node registers the
-range of levels that it supports. Voters are the controllers of the quorum. The ELR (eligible leader replicas, KIP-966) are
-replicas outside the ISR that still have every committed record.
-
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
-state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
-[(partition, replicas)])` assigns the replicas by hand.
+range of levels that it supports. Voters are the controllers of the quorum.
 """
 
 from collections.abc import Mapping

@@ -1,10 +1,6 @@
 """Tests of AlterPartition, with which a leader asks the controller to change a partition's in-sync replicas (ISR).
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. The ELR (eligible leader replicas,
-KIP-966) are replicas outside the ISR that still have every committed record. A leader is RECOVERING after an unclean election,
-until it reports otherwise.
+A leader is RECOVERING after an unclean election, until it reports otherwise.
 """
 
 from typing import Any

@@ -3,12 +3,7 @@
 A preferred election returns leadership to the first replica. An unclean election picks a replica outside the ISR: brokers report
 where their logs end, and the most complete log wins. An automatic one waits up to 30 seconds for these reports, and
 `elect_awaited` finishes it. `changes_with(context, None)` returns the elections of a newly active controller. `last_known_elr`
-records the last leader of a leaderless partition. A fenced broker is registered but not serving, so it cannot lead.
-
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
-state that handlers get. `outcomes` turns results into (error name, message) pairs; the error "NONE" is success.
+records the last leader of a leaderless partition.
 """
 
 from dataclasses import replace

@@ -6,10 +6,10 @@ from the committed state. Fencing, periodic elections and idle records are cover
 `Controller` is one simulated node with its `manager`, disk (`storage`) and Raft `driver`; `Controllers` is a quorum of three.
 `lead()` makes a single node the leader, and `begin(*broker_ids)` also registers these brokers. `enter(id)` registers and unfences
 a broker, and `hear(id)` sends its heartbeat. `submit` sends a request whose response arrives in `responses`, while `ask` waits
-for it. `settle(ms)` lets time pass, and `live(ms, *broker_ids)` does so while these brokers send heartbeats. `make(name,
-*replicas)` creates a topic with one partition. `crash()` and `kill()` end the process, and `open()` prepares its restart. A
-node's `active` counts its activations since then. `metadata.image` is the committed metadata, and `manager._image` includes
-uncommitted changes. A fenced broker is registered but not serving, so it cannot lead.
+for it. `settle(ms)` lets time pass, and `live(ms, *broker_ids)` does so while these brokers send heartbeats.
+`make(name, *replicas)` creates a topic with one partition. `crash()` and `kill()` end the process, and `open()` prepares its
+restart. A node's `active` counts its activations since then. `metadata.image` is the committed metadata, and `manager._image`
+includes uncommitted changes.
 """
 
 import errno

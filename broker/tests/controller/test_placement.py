@@ -1,10 +1,7 @@
 """Tests of replica placement: replicas are spread evenly over brokers and racks, and fenced brokers never lead.
 
 `place(context, partitions, replication_factor)` returns the replica list of each new partition, whose first broker is the
-preferred leader. `new_partition(context, topic_id, index, replicas)` builds a partition's metadata record. A fenced broker is
-registered but not serving, so it cannot lead. `Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by
-default with broker 1. Its `image` is the cluster metadata. `replay(records)` applies metadata records directly. `context` is the
-read-only view of the state that handlers get. Broker n has the log directory id 100 + n.
+preferred leader. `new_partition(context, topic_id, index, replicas)` builds a partition's metadata record.
 """
 
 import pytest

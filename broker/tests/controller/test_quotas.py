@@ -1,9 +1,6 @@
 """Tests of AlterClientQuotas: which entities and values are accepted, and that an entity is changed atomically.
 
 An entity is what a quota applies to: a list of (type, name) pairs, where the name None is the default for that type.
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `outcomes` turns results into (error name, message) pairs; the error "NONE" is success.
 """
 
 import math

@@ -1,13 +1,7 @@
 """Tests of partition reassignments: they start, complete and are cancelled as in Kafka, and no dropped replica can be elected.
 
 During a reassignment (a move), a partition has both its old and its new replicas. The move completes when the new ones are in the
-ISR. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still have every committed record.
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
-state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
-[(partition, replicas)])` assigns the replicas by hand. `outcomes` turns results into (error name, message) pairs; the error
-"NONE" is success. Broker n has the log directory id 100 + n.
+ISR.
 """
 
 import random

@@ -1,9 +1,5 @@
 """Tests of the warnings that the controller logs when it accepts a risky change, such as a lower retention or min ISR.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `create(topic(name, partitions,
-replication_factor))` builds a CreateTopics request; `topic(name, -1, -1, [(partition, replicas)])` assigns the replicas by hand.
 A voter is a member of the controller quorum.
 """
 

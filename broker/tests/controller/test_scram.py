@@ -1,10 +1,4 @@
-"""Tests of AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are rejected.
-
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `outcomes` turns results into (error
-name, message) pairs; the error "NONE" is success.
-"""
+"""Tests of AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are rejected."""
 
 import hashlib
 import hmac

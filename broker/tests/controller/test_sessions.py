@@ -4,7 +4,7 @@
 it at a heartbeat. The epoch identifies one run of the broker's process, an incarnation. `is_valid(broker_id, epoch, now_ms)` is
 true if the session is confirmed and has not expired; then no other process may register with that id. A session is unconfirmed
 until the next heartbeat after `begin` (a new controller takes over) or `doubt` (a connection ended). `hold` suspends the timeout
-until `response_sent`. A fenced broker is registered but not serving, so it cannot lead.
+until `response_sent`.
 """
 
 from dataclasses import replace

@@ -1,12 +1,6 @@
 """Tests of the controller's CreateTopics, DeleteTopics and CreatePartitions. Errors and messages match Apache Kafka 4.3.1.
 
-`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
-cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
-`records`, and returns the response. `replay(records)` applies metadata records directly. `create(topic(name, partitions,
-replication_factor))` builds a CreateTopics request; `topic(name, -1, -1, [(partition, replicas)])` assigns the replicas by hand.
-`codes` turns results into sorted (name, error name) pairs. `outcomes` turns results into (error name, message) pairs; the error
-"NONE" is success. Broker n has the log directory id 100 + n. The `refuse_*` functions build the response to a request that failed
-whole.
+The `refuse_*` functions build the response to a request that failed whole.
 """
 
 from collections.abc import Sequence

@@ -18,7 +18,10 @@ META = MetaProperties("4L6g3nShT-eMCtK--X86sw", 1, uuid.UUID(int=9))
 
 
 class Node:
-    """A simulated disk; each `start` opens a new `LogManager` on it."""
+    """A simulated disk; each `start` opens a new `LogManager` on it.
+
+    `failures` collects the errors that are fatal for the whole log directory.
+    """
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -36,6 +39,7 @@ class Node:
         return logs
 
     def settle(self, milliseconds: int = 1000) -> None:
+        """Run the clock until background work has finished."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def names(self) -> list[str]:
@@ -50,4 +54,5 @@ class Node:
 
 
 def create(logs: LogManager, topic: str = "t", partition: int = 0, topic_id: uuid.UUID = ONE) -> PartitionLog:
+    """Open or create a partition's log, by default that of `t-0`."""
     return logs.get_or_create(topic, partition, topic_id, Config())

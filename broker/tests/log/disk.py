@@ -62,6 +62,7 @@ class Disk:
     def open(
         self, config: Config | None = None, *, recovery_point: int = 0, clean: bool = False, start_offset: int = 0
     ) -> PartitionLog:
+        """Open the directory's `PartitionLog`."""
         return PartitionLog(
             self.files,
             DIRECTORY,
@@ -103,7 +104,7 @@ def batch(count: int = 1, *, value: bytes = b"v" * 50, timestamp: int = WALL_STA
 
 
 def append(log: PartitionLog, count: int = 1, *, epoch: int = 0, **settings: Any) -> AppendInfo:
-    """Append a batch as a client would."""
+    """Append one batch of records, as a leader does for a client."""
     return log.append_as_leader(batch(count, **settings), epoch, WALL_START_MS)
 
 

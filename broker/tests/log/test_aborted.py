@@ -1,10 +1,7 @@
 """Tests of the index of aborted transactions (`.txnindex`): its format, lookups, and correctness after crashes and compaction.
 
-`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
-means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `stop()` is a clean
-stop, `die()` a kill (`die("torn")` a power cut), `open()` a restart, and `clean()` runs log compaction. `values(log)` returns
-what a read_committed consumer gets. Setting `capacity_bytes` to `used_bytes` makes a simulated disk full, and None lifts the
-limit.
+`stop()` is a clean stop, `die()` a kill (`die("torn")` a power cut), `open()` a restart, and `clean()` runs log compaction.
+`values(log)` returns what a read_committed consumer gets.
 """
 
 import logging

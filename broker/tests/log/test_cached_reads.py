@@ -2,10 +2,8 @@
 
 Data in the page cache is returned at once. Other data is read by a worker thread, and the operation then runs again.
 
-`reads.run(operation, done)` passes the operation's result to `done`; `reads.waited` tells whether a worker was needed. `Disk` is
-a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated clock until
-background work such as fsyncs has finished. `append(log, n)` appends one batch of n records as a leader. `log.slice` takes an
-offset, a byte limit and an end offset. `drop_caches()` empties the simulated page cache.
+`reads.run(operation, done)` passes the operation's result to `done`; `reads.waited` tells whether a worker was needed.
+`log.slice` takes an offset, a byte limit and an end offset. `drop_caches()` empties the simulated page cache.
 """
 
 import errno

@@ -1,8 +1,7 @@
 """Tests of checkpoint files: Kafka's text format, damaged files that count as absent, and replacing them in the background.
 
 A checkpoint has a version line (0), a count line, and then one `topic partition offset` line per entry. `Disk` is a simulated
-disk; its `settle()` lets pending fsyncs finish, and a crash in the mode "torn" is a power cut. Setting `capacity_bytes` to
-`used_bytes` makes a simulated disk full, and None lifts the limit.
+disk; its `settle()` lets pending fsyncs finish, and a crash in the mode "torn" is a power cut.
 """
 
 import errno

@@ -1,10 +1,7 @@
 """Tests of rare disk errors: the logs stay intact, and each error fails only the operation, partition or directory affected.
 
-`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
-the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `append(log,
-n)` appends one batch of n records as a leader. Setting `capacity_bytes` to `used_bytes` makes a simulated disk full, and None
-lifts the limit. A log is "torn" if an operation on it was left half done, so that it must be reopened. The disk reserve is a file
-that is shrunk on a full disk to make room; its last `ESSENTIAL_BYTES` are kept for metadata.
+A log is "torn" if an operation on it was left half done, so that it must be reopened. The disk reserve is a file that is shrunk
+on a full disk to make room; its last `ESSENTIAL_BYTES` are kept for metadata.
 """
 
 import errno

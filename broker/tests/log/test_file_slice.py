@@ -2,9 +2,8 @@
 
 Reading a slice returns the bytes that the file had when the slice was made, or raises `StaleSlice`.
 
-`Disk().open()` returns a `PartitionLog` on a simulated disk. `append(log, n)` appends one batch of n records as a leader.
-`log.slice` takes an offset, a byte limit and an end offset; where a read has failed before, it returns checked `bytes` instead of
-a slice.
+`Disk().open()` returns a `PartitionLog` on a simulated disk. `log.slice` takes an offset, a byte limit and an end offset; where a
+read has failed before, it returns checked `bytes` instead of a slice.
 """
 
 from collections.abc import Callable

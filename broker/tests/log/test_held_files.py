@@ -1,7 +1,6 @@
 """Tests of the logs under Windows' rules: an open file cannot be removed, renamed or replaced, nor a directory above it.
 
-The broker must close its own files first, and survive those that another program holds (`hold_files`). `Node` is a simulated
-disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` has the fatal errors.
+The broker must close its own files first, and survive those that another program holds (`hold_files`).
 """
 
 import ntpath

@@ -3,11 +3,8 @@
 A stray is a partition directory that the cluster does not know; it is renamed ("set aside"), not deleted. `node.crash(seed)`
 simulates a power cut, and `node.crash()` a killed process.
 
-`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
-the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `ONE` and `TWO`
-are topic ids, of which `ONE` is the default. `append(log, n)` appends one batch of n records as a leader. `node.partitions()`
-lists the partition directories. A checkpoint file has a version line, a count line, and `topic partition offset` lines. Setting
-`capacity_bytes` to `used_bytes` makes a simulated disk full, and None lifts the limit.
+`ONE` and `TWO` are topic ids, of which `ONE` is the default. `node.partitions()` lists the partition directories. A checkpoint
+file has a version line, a count line, and `topic partition offset` lines.
 """
 
 import errno

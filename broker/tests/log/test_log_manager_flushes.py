@@ -1,9 +1,6 @@
 """Tests of flushing all logs of a directory when file descriptors are scarce or the disk is slow.
 
-`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
-the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `append(log)`
-appends one record. A log's `recovery_point` is the offset below which it is known to be on disk, so 1 means that the record was
-flushed.
+A log's `recovery_point` is the offset below which it is known to be on disk, so 1 means that the record was flushed.
 """
 
 import contextlib

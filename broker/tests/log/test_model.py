@@ -3,9 +3,7 @@
 After a kill the log must be unchanged. After a power cut it must be a prefix that includes everything fsynced. Reads, timestamp
 lookups, leader epochs and producer state must agree with the list at every step.
 
-`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
-clock until background work such as fsyncs has finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power
-cut, which loses a random part of what was not fsynced. `finish` runs a stepwise search to its result.
+`finish` runs a stepwise search to its result.
 """
 
 from dataclasses import dataclass, field

@@ -1,8 +1,7 @@
 """Tests of `OpenFiles`, a bounded cache of file descriptors that reopens files on demand, and of `FlushQueue`.
 
-A `LogFile` opens itself through the cache when it is used, and `len(files)` is the number of open descriptors. `Disk` is a
-simulated disk. `FlushQueue` limits concurrent fsyncs: `ask(begin)` calls `begin` when a slot is free, and `end()` releases a
-slot.
+A `LogFile` opens itself through the cache when it is used, and `len(files)` is the number of open descriptors. `FlushQueue`
+limits concurrent fsyncs: `ask(begin)` calls `begin` when a slot is free, and `end()` releases a slot.
 """
 
 import errno

@@ -1,10 +1,8 @@
 """Tests of `PartitionLog` on a simulated disk: appending, duplicates, rolling segments, reading, timestamps and retention.
 
-`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
-clock until background work such as fsyncs has finished. `batch(n)` builds a batch of n records whose timestamps grow by `step`,
-and `append(log, n)` appends one as a leader. `records(log)` and `headers(log)` read the log back. `log.read` takes an offset, a
-byte limit and an exclusive upper offset. A timestamp search runs in steps; `finish` completes it, and returns (timestamp, offset,
-leader epoch).
+`batch(n)` builds a batch of n records whose timestamps grow by `step`, and `append(log, n)` appends one as a leader.
+`records(log)` and `headers(log)` read the log back. `log.read` takes an offset, a byte limit and an exclusive upper offset. A
+timestamp search runs in steps; `finish` completes it, and returns (timestamp, offset, leader epoch).
 """
 
 from collections.abc import Callable

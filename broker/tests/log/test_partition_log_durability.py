@@ -1,8 +1,5 @@
 """Tests of a `PartitionLog`'s durability on a simulated disk: batching of fsyncs, failed writes and fsyncs, and full disks.
 
-`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
-clock until background work such as fsyncs has finished. `append(log, n)` appends one batch of n records as a leader.
-`disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power cut, which loses a random part of what was not fsynced.
 `disk.failures` collects the errors that are fatal for the log directory. `persisted_end_offset` is how far records are fsynced;
 `recovery_point` also requires the indexes and leader epochs to be on disk.
 

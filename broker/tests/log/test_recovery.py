@@ -2,12 +2,9 @@
 
 The recovery point is the offset below which the log is known to be on disk; only later segments are checked.
 
-`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
-clock until background work such as fsyncs has finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power
-cut, which loses a random part of what was not fsynced. `append(log, n)` appends one batch of n records as a leader. `clean=True`
-means that the last stop was clean, and `cut_bytes` is how much recovery has removed. The last segment is the active one, and the
-others are sealed. Compaction writes a new segment as `.cleaned` files, and renames them to `.swap` when they are ready to replace
-the old ones.
+`clean=True` means that the last stop was clean, and `cut_bytes` is how much recovery has removed. The last segment is the active
+one, and the others are sealed. Compaction writes a new segment as `.cleaned` files, and renames them to `.swap` when they are
+ready to replace the old ones.
 """
 
 import random

@@ -1,10 +1,8 @@
 """Tests that truncations and deletions stay in effect after a power cut, and that data below the recovery point survives one.
 
-The recovery point is the offset below which a log is known to be on disk. `Disk` is a simulated disk with one partition
-directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated clock until background work such as fsyncs has
-finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power cut, which loses a random part of what was not
-fsynced. `fill(log)` writes several segments in two leader epochs. A truncation that was not fsynced can be undone by a power cut;
-tests simulate that by writing the segment's old content back.
+The recovery point is the offset below which a log is known to be on disk. `fill(log)` writes several segments in two leader
+epochs. A truncation that was not fsynced can be undone by a power cut; tests simulate that by writing the segment's old content
+back.
 """
 
 import pytest

@@ -1,9 +1,7 @@
 """Tests of deleting the start of a log: old records go only once the newer ones are durable, and disk use stays bounded.
 
 `advance_start(offset)` raises the log start offset, and returns whether it moved at once; a compacted log moves it only after an
-fsync. `persisted_end_offset` is how far the log is fsynced. `Disk` is a simulated disk with one partition directory: `open()`
-returns its `PartitionLog`, and `settle()` runs the simulated clock until background work such as fsyncs has finished. A crash in
-the mode "torn" is a power cut. `changed` rewrites fields of a batch's header.
+fsync. `persisted_end_offset` is how far the log is fsynced. `changed` rewrites fields of a batch's header.
 """
 
 from collections.abc import Callable

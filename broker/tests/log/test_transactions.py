@@ -1,9 +1,7 @@
 """Tests of transaction markers in a log, and of how long a transaction holds back the last stable offset.
 
-`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
-means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. Both return the
-offset. `stop()` is a clean stop, `die()` a kill, and `open()` a restart. `last_stable_offset` takes the high watermark. `version`
-is the transaction version; in version 2 (KIP-890) a marker raises the producer epoch.
+`stop()` is a clean stop, `die()` a kill, and `open()` a restart. `last_stable_offset` takes the high watermark. `version` is the
+transaction version; in version 2 (KIP-890) a marker raises the producer epoch.
 """
 
 from collections.abc import Callable

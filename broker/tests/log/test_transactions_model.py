@@ -2,10 +2,8 @@
 
 What a read_committed consumer gets is compared with a naive scan of everything that was written.
 
-`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
-means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `die("torn")` is a
-power cut, and `die("process")` a kill. `batches(log)` yields what is really in the segments, and `read_committed` reads as a
-consumer does.
+`die("torn")` is a power cut, and `die("process")` a kill. `batches(log)` yields what is really in the segments, and
+`read_committed` reads as a consumer does.
 """
 
 import contextlib

@@ -1,9 +1,7 @@
 """Tests of truncating and deleting many partitions at once: the event loop is not blocked, and checkpoints stay correct.
 
-`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
-the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`.
-`node.crash(seed)` is a power cut. `Disk().open()` returns a single log. `append(log, n)` appends one batch of n records as a
-leader. The recovery point is the offset below which a log is known to be on disk, and is not checked after a crash.
+`node.crash(seed)` is a power cut. `Disk().open()` returns a single log. The recovery point is the offset below which a log is
+known to be on disk, and is not checked after a crash.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Tests of bad sectors under a log: only the reads that touch one fail, and an interrupted truncation is repaired later.
 
-`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
-the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`.
 `fail_reads(path, start, stop)` makes those bytes unreadable until `heal_reads()`. `log.read` takes an offset, a byte limit and an
 end offset. A stray is a partition directory that the cluster does not know, and is renamed. A log is "torn" if its truncation was
 left half done; it must then be closed and reopened.

@@ -3,10 +3,8 @@
 A leader creates a guard before it asks the coordinator whether a partition is part of a producer's transaction. The append then
 succeeds only if that guard is still valid.
 
-`ONGOING` is the special guard of a transaction that is already open in the partition, and needs no verification. `Node` is the
-leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1 means no producer
-and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `version=2` is transaction version 2,
-in which every marker raises the producer epoch. `outcome` returns a call's error code.
+`ONGOING` is the special guard of a transaction that is already open in the partition, and needs no verification. `version=2` is
+transaction version 2, in which every marker raises the producer epoch. `outcome` returns a call's error code.
 """
 
 from collections.abc import Callable

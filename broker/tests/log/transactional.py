@@ -22,7 +22,7 @@ DIRECTORY = f"{directory.ROOT}/t-0"
 
 
 class Node(directory.Node):
-    """The leader of one partition. Tests pass the high watermark explicitly."""
+    """The leader of one partition, on a simulated disk. Tests pass the high watermark explicitly."""
 
     def __init__(self, config: Config | None = None) -> None:
         super().__init__()
@@ -71,6 +71,7 @@ class Node(directory.Node):
         return self.log.append_as_leader(batch, 0, now, guard).first_offset
 
     def end(self, producer_id: int, *, committed: bool, epoch: int = 0, coordinator_epoch: int = 0, version: int = 0) -> int:
+        """Append the commit or abort marker of the producer, and return its offset."""
         marker = TxnMarker(producer_id, epoch, coordinator_epoch, committed, version)
         return self.log.append_marker(marker, 0, self.clock.wall_ms()).first_offset
 

@@ -1,6 +1,5 @@
 """Tests of `MetadataImage`, the immutable snapshot of the cluster's metadata: what each record type changes in it.
 
-`image.apply(records, offset)` returns a new image with the records applied; `offset` is the last record's in the metadata log.
 `ONE` and `TWO` are UUIDs, mostly used as topic ids.
 """
 

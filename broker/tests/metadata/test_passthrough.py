@@ -1,8 +1,7 @@
 """Tests that records of Kafka features that this broker lacks, such as delegation tokens, are kept until they are removed.
 
 A `MetadataImage` is an immutable view of the cluster's metadata, whose `kept` holds such records so that snapshots do not lose
-them. `image.apply(records, offset)` returns a new image with the records applied; `offset` is the last record's in the metadata
-log.
+them.
 """
 
 from tinykraft.metadata.image import MetadataImage

@@ -1,7 +1,6 @@
 """Tests of quotas and ACLs in the metadata image: they stay until a record removes them, and earlier images do not change.
 
-A `MetadataImage` is an immutable view of the cluster's metadata. `image.apply(records, offset)` returns a new image with the
-records applied; `offset` is the last record's in the metadata log.
+A `MetadataImage` is an immutable view of the cluster's metadata.
 """
 
 import uuid

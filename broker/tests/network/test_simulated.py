@@ -1,8 +1,8 @@
 """Tests of the simulated network's faults (crashes, partitions, pauses, full backlogs, slow DNS) and its determinism.
 
 `Wires` carries the traffic between all nodes, with seeded random delays, and a `SimulatedNetwork` is one node's interface to it.
-`part(a, b)` drops the traffic from a to b, `mend(a, b)` undoes that, and `heal()` undoes all. `cut_connections` resets open
-connections. `crash()` kills a process, whose sockets the kernel closes; `crash(silently=True)` powers off its machine.
+`cut_connections` resets open connections. `crash()` kills a process, whose sockets the kernel closes; `crash(silently=True)`
+powers off its machine.
 """
 
 import asyncio

@@ -65,6 +65,7 @@ class Machine:
         self.ready += 1
 
     def run(self, duration_ms: int = 1000) -> None:
+        """Advance simulated time, by default by a second."""
         self.time.run_until(self.time.now_ms + duration_ms)
 
     def stop(self, broker: Broker) -> None:
@@ -127,6 +128,7 @@ class Three:
 
 @pytest.fixture
 def machine() -> Machine:
+    """One simulated machine, on which `start` runs a single-node broker."""
     return Machine()
 
 
@@ -137,7 +139,7 @@ def three() -> Three:
 
 @pytest.fixture
 def machines() -> Machines:
-    """Three brokers in sync, with a topic that has a record."""
+    """Three running nodes in sync, with one record in the topic `t`."""
     made = Machines()
     made.start()
     made.create()

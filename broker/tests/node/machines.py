@@ -34,7 +34,7 @@ WAIT_MS = 60_000
 
 
 class Machine:
-    """A simulated machine on which one broker is started and killed repeatedly."""
+    """A simulated machine on which one broker is started and killed repeatedly. `fatal` lists the fatal errors of its broker."""
 
     def __init__(self, machines: "Machines", node_id: int) -> None:
         self.node_id = node_id
@@ -65,6 +65,7 @@ class Machine:
         self.ready = True
 
     def kill(self, mode: CrashMode = "process") -> None:
+        """End the node's process. The mode "torn" is a power cut, which loses unsynced data."""
         self.up = self.ready = False
         self.clock.crash()
         self.network.crash()
@@ -85,7 +86,8 @@ class Machine:
 class Machines:
     """Three simulated brokers that a test can kill and start again.
 
-    Settings are those of all brokers; dots in their names are written as underscores.
+    Settings are those of all brokers; dots in their names are written as underscores. `machines[n]` is node n, which is both
+    broker and controller. `wires` is the simulated network.
     """
 
     def __init__(self, seed: int = 1, **settings: str) -> None:
@@ -118,6 +120,7 @@ class Machines:
         return self.time.now_ms - began
 
     def run(self, milliseconds: int) -> None:
+        """Advance simulated time by this many milliseconds."""
         self.time.run_until(self.time.now_ms + milliseconds)
 
     # Client requests.
@@ -132,6 +135,7 @@ class Machines:
         return responses[0]
 
     def create(self, name: str = "t", replicas: tuple[int, ...] = IDS) -> None:
+        """Create a topic with one partition, led by the first replica."""
         assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))
         topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment])
         response = self.ask(self.up[0].node_id, CreateTopicsRequest(topics=[topic], timeout_ms=10_000))
@@ -139,7 +143,7 @@ class Machines:
         self.until(lambda: all(name in machine.broker.metadata.image.topics for machine in self.up))
 
     def partition(self, name: str = "t") -> PartitionImage:
-        """Partition 0 of a topic, according to the broker with the newest metadata."""
+        """Partition 0 of a topic, according to the broker with the newest metadata. Leader -1 means none."""
         images = [machine.broker.metadata.image for machine in self.up if name in machine.broker.metadata.image.topics]
         return max(images, key=lambda image: image.offset).topics[name].partitions[0]
 

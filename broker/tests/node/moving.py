@@ -21,7 +21,10 @@ from .machines import Machines
 
 
 class Moving(Machines):
-    """Each broker is in its own rack, `r1` to `r3`, and topics have one partition."""
+    """Each broker is in its own rack, `r1` to `r3`, and topics have one partition.
+
+    The brokers are running, and `cluster[n]` is the machine of broker n.
+    """
 
     def __init__(self, **settings: str) -> None:
         super().__init__(min_insync_replicas="1", **settings)
@@ -34,6 +37,7 @@ class Moving(Machines):
         return self[node_id].broker.services.replicas
 
     def replica(self, node_id: int, name: str = "t") -> Partition:
+        """Return a broker's replica of a topic, by default of `t`."""
         return self.replicas(node_id).find(name, 0)
 
     def write(self, value: bytes | None, name: str = "t", *, key: bytes = b"k", count: int = 1, **header: Any) -> None:

@@ -1,11 +1,8 @@
 """Tests of ACLs in a simulated cluster: a client's principal and host reach the controller, and ACLs survive a restart.
 
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
-request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time; `until(condition)` does
-so until the condition holds, and returns the milliseconds that took. The settings `GUARDED` enable the authorizer, with ANONYMOUS
-(the nodes and the test's client) as super user. `acl(...)` builds a rule that allows the user alice something, and `codes`
-returns the names of error codes. `channel.submit(request, version, on_done, context)` forwards a request to the active controller
-on behalf of a caller.
+The settings `GUARDED` enable the authorizer, with ANONYMOUS (the nodes and the test's client) as super user. `acl(...)` builds a
+rule that allows the user alice something, and `codes` returns the names of error codes. `channel.submit(request, version,
+on_done, context)` forwards a request to the active controller on behalf of a caller.
 """
 
 import pytest

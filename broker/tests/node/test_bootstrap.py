@@ -1,11 +1,7 @@
 """Tests of the feature levels in `bootstrap.checkpoint`, and of raising them in a running simulated cluster.
 
 That file holds the feature levels, such as `metadata.version`, that were chosen when the directory was formatted; without it the
-newest apply. The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and
-`run()` advances simulated time by a second. `Machines` is a simulated cluster of three nodes (`IDS`), each both broker and
-controller; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
-`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the
-condition holds, and returns the milliseconds that took.
+newest apply.
 """
 
 import logging

@@ -1,11 +1,4 @@
-"""Tests of a simulated cluster with bad sectors, slow fsyncs or few file descriptors: the damage must stay local.
-
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica;
-`produce()` writes one record with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1
-means none). The topic defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds,
-and returns the milliseconds that took. A machine's `fatal` lists the fatal errors of its broker.
-"""
+"""Tests of a simulated cluster with bad sectors, slow fsyncs or few file descriptors: the damage must stay local."""
 
 from typing import Any
 

@@ -1,15 +1,6 @@
 """Tests of three whole brokers in a simulation: startup, failover, restarts, clean stops and cluster-wide settings.
 
-`machines` (from conftest.py) is a running cluster with the topic `t`. All times are simulated milliseconds.
-
-Each node (`machines[n]`, for n in `IDS`) is both broker and controller. `create(name, replicas)` creates a topic with one
-partition, led by the first replica; `produce()` writes one record with acks=all and returns the error code; `partition()` returns
-the partition's metadata (leader -1 means none). The topic defaults to `t`. `ask(n, request)` sends a client's request to node n,
-and returns the response. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
-milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced data, and `stop()` is a
-clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b, `cut_connections` resets open
-connections, and `heal()` ends all network partitions. `soak_after(n, values)` runs all but the first n values only in the soak
-tier.
+All times are simulated milliseconds.
 """
 
 from itertools import permutations

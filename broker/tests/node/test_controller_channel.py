@@ -1,8 +1,6 @@
 """Tests of the channel through which brokers reach the active controller: normally, during a failover, and without one.
 
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n.
-`machines.controller` is the id of the active controller. `run(ms)` advances simulated time; `until(condition)` does so until the
-condition holds, and returns the milliseconds that took. A broker forwards a request inside Kafka's Envelope request: `_envelope`
+`machines.controller` is the id of the active controller. A broker forwards a request inside Kafka's Envelope request: `_envelope`
 wraps it, and `_opened` unwraps the response.
 """
 

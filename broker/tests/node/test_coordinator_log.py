@@ -1,8 +1,7 @@
 """Tests of `NodeCoordinatorLog`, through which the group coordinator creates, writes and reads `__consumer_offsets`.
 
-The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and `run()` advances
-simulated time by a second. `ensure_topic()` asks the controller to create the topic, which has two partitions here. To simulate a
-full disk, tests remove the reserve file (space that the broker keeps for emergencies) and set `capacity_bytes` to `used_bytes`.
+`ensure_topic()` asks the controller to create the topic, which has two partitions here. To simulate a full disk, tests remove the
+reserve file (space that the broker keeps for emergencies) and set `capacity_bytes` to `used_bytes`.
 """
 
 import pytest

@@ -1,9 +1,6 @@
 """Tests that a node started from a copied data directory does not disturb the cluster that the copy came from.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)`
-advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. The
-originals run on the hosts b1 to b3, and the copies on c1 to c3. A node recognises a copy by its location file
+The originals run on the hosts b1 to b3, and the copies on c1 to c3. A node recognises a copy by its location file
 (`last_location.FILE`), which records where the directory last ran.
 """
 

@@ -1,9 +1,6 @@
 """Tests that a broker that is cut off from the other nodes does not keep its clients from finding them.
 
-An isolated broker closes the connection on FindCoordinator (`RequestFailed`), so that the client asks another broker. The fixture
-`machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic
-`t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)` advances
-simulated time.
+An isolated broker closes the connection on FindCoordinator (`RequestFailed`), so that the client asks another broker.
 """
 
 import pytest

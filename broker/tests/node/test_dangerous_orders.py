@@ -2,14 +2,7 @@
 
 In every order, service must resume within a time limit, and no acknowledged record may be lost.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica;
-`produce()` writes one record with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1
-means none). The topic defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds,
-and returns the milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced data,
-and `stop()` is a clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b, `cut_connections`
-resets open connections, and `heal()` ends all network partitions. An eligible leader replica (`elr`, KIP-966) is outside the ISR
-but has all committed records.
+An eligible leader replica (`elr`, KIP-966) is outside the ISR but has all committed records.
 """
 
 from itertools import cycle, permutations

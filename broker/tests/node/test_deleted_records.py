@@ -1,9 +1,4 @@
-"""Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back.
-
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `produce()`
-writes one record to `t` with acks=all and returns the error code, and `partition()` returns the metadata of its only partition.
-`run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
-"""
+"""Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,9 +1,4 @@
-"""Tests that broker settings changed at run time take effect on the intended brokers, also after a restart.
-
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)`
-advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
-"""
+"""Tests that broker settings changed at run time take effect on the intended brokers, also after a restart."""
 
 import pytest
 from tinykraft.client import ClientConnection

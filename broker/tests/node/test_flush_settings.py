@@ -1,10 +1,4 @@
-"""Tests of flush.messages and flush.ms in a simulated cluster: which writes wait for an fsync, and survive a power cut.
-
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `produce()` writes one record, by default to `t` with acks=all (-1), and returns the error
-code. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that
-took. `kill("torn")` is a power cut, which loses unsynced data.
-"""
+"""Tests of flush.messages and flush.ms in a simulated cluster: which writes wait for an fsync, and survive a power cut."""
 
 import pytest
 from tinykraft.client import ClientConnection

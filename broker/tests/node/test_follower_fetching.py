@@ -1,10 +1,7 @@
 """Tests of consumers that fetch from the replica in their own rack (KIP-392), in a simulated cluster.
 
-`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
-the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
-the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
-waits for the end. `run` and `until` advance simulated time, in milliseconds. Broker n is in the rack `r<n>`. `throttle("leader",
-1, "t")` limits replication to 1 byte per second, which keeps a new replica out of the ISR.
+Broker n is in the rack `r<n>`. `throttle("leader", 1, "t")` limits replication to 1 byte per second, which keeps a new replica
+out of the ISR.
 """
 
 from typing import Any

@@ -1,12 +1,6 @@
 """Tests of brokers with full disks in a simulated cluster: they hand over leadership, stay readable, and recover.
 
 The reserve is a file that a broker shrinks on a full disk, so that it can still store metadata.
-
-`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
-the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
-the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
-waits for the end. `run` and `until` advance simulated time, in milliseconds. Setting a disk's `capacity_bytes` to None gives it
-space again.
 """
 
 import pytest

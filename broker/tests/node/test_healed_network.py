@@ -1,9 +1,6 @@
 """Tests that no live broker is fenced after a network partition that separated all nodes has healed.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `run(ms)` advances simulated time. `wires` is the simulated network: `part(a, b)` drops
-all traffic from a to b, `cut_connections` resets open connections, and `heal()` ends all network partitions. During the
-partition, which lasts `apart_ms`, open connections either hang or are reset.
+During the partition, which lasts `apart_ms`, open connections either hang or are reset.
 """
 
 from itertools import permutations

@@ -1,9 +1,8 @@
 """Tests that compaction keeps `__consumer_offsets` short on every replica, and that a new coordinator loses no offsets.
 
-The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and `run()` advances
-simulated time by a second. `Three` is a simulated cluster of three: `nodes` has its live brokers, and `wait(condition)` advances
-time. `runtime.machines` are the group coordinators that a broker has loaded, one per partition. A marker is the record that
-commits or aborts a transaction, and `Producer(7, 0)` is producer 7 in epoch 0.
+`Three` is a simulated cluster of three brokers: `nodes` has its live brokers, and `wait(condition)` advances time.
+`runtime.machines` are the group coordinators that a broker has loaded, one per partition. A marker is the record that commits or
+aborts a transaction, and `Producer(7, 0)` is producer 7 in epoch 0.
 """
 
 import pytest

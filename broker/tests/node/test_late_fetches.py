@@ -1,10 +1,7 @@
 """Tests that replication keeps working when a leader gets a follower's fetch that is late, repeated or from another process.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
-`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the
-condition holds, and returns the milliseconds that took. A leader keeps a fetch session for each follower, and rechecks all its
-partitions every `RECHECK_MS`. `network.pause()` keeps a node from fetching.
+A leader keeps a fetch session for each follower, and rechecks all its partitions every `RECHECK_MS`. `network.pause()` keeps a
+node from fetching.
 """
 
 from typing import Any

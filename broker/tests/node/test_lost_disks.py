@@ -3,14 +3,8 @@
 A voter with an empty disk recovers by itself, and never elects a node that lacks committed metadata. If too much was lost, a node
 stops instead of overwriting its own log.
 
-A voter is a member of the Raft quorum that stores the metadata; `broker.driver` is its Raft part. The fixture `machines` is a
-running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic `t`; `machines[n]`
-is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica; `produce()` writes one record
-with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1 means none). The topic
-defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
-milliseconds that took. `machines.start(...)` waits until those nodes serve, and fails if they never do; `machines[n].start()`
-does not wait. A machine's `fatal` lists the fatal errors of its broker. `soak_after(n, values)` runs all but the first n values
-only in the soak tier.
+A voter is a member of the Raft quorum that stores the metadata; `broker.driver` is its Raft part. `machines.start(...)` waits
+until those nodes serve, and fails if they never do; `machines[n].start()` does not wait.
 """
 
 import posixpath

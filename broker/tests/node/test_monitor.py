@@ -1,10 +1,7 @@
 """Tests that a simulated cluster's metrics show a dead broker, a leader change, a blocked event loop and a slow disk.
 
 A `Monitor` samples one broker every `SAMPLE_MS` and serves its Prometheus page; old samples leave the quantiles within two
-`PERIOD_MS`. `ScrapedMetrics` parses the page into a dict from `name{label=value}` to the value. `Machines` is a simulated cluster
-of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `produce()` writes one record to `t` with
-acks=all and returns the error code, and `partition()` returns the metadata of its only partition. `run(ms)` advances simulated
-time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
+`PERIOD_MS`. `ScrapedMetrics` parses the page into a dict from `name{label=value}` to the value.
 """
 
 import math

@@ -1,10 +1,7 @@
 """Tests of partition reassignment in a simulated cluster: what a new replica holds, and that the old one is deleted.
 
-`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
-the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
-the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
-waits for the end. `run` and `until` advance simulated time, in milliseconds. `reassign(t=None)` cancels a move. `throttle(side,
-rate, topic)` limits replication to `rate` bytes per second, and None lifts the limit. `kill("torn")` is a power cut.
+`reassign(t=None)` cancels a move. `throttle(side, rate, topic)` limits replication to `rate` bytes per second, and None lifts the
+limit.
 """
 
 import pytest

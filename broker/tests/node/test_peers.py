@@ -1,9 +1,6 @@
 """Tests of requests between brokers, such as WriteTxnMarkers: merging, routing of responses, and failures of the peer.
 
-`broker.peers.send(node_id, request, on_done)` is under test; `on_done` gets a response or a `RequestFailed`. `Machines` is a
-simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `run(ms)` advances simulated
-time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. `wires.part(a, b)` drops the
-traffic from host a to host b.
+`broker.peers.send(node_id, request, on_done)` is under test; `on_done` gets a response or a `RequestFailed`.
 """
 
 from collections.abc import Callable

@@ -2,9 +2,6 @@
 
 Each test injects its fault first, and then cuts all connections between the nodes so that they must reconnect.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
-`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time, and `wires` is the simulated network.
 A node's `lookup_ms` and `lookup_error` set the duration and failure of its DNS lookups.
 """
 

@@ -2,10 +2,7 @@
 
 This happens when the node catches up from a metadata snapshot.
 
-The node must drop the offsets of the deleted topic, but keep those committed for the new one. The fixture `machines` is a running
-simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic `t`; `machines[n]` is node
-n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time;
-`until(condition)` does so until the condition holds, and returns the milliseconds that took.
+The node must drop the offsets of the deleted topic, but keep those committed for the new one.
 """
 
 import pytest

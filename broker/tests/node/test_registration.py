@@ -1,8 +1,7 @@
 """Tests of the registration requests of brokers and controllers: advertised endpoints, features, directory and retries.
 
 A controller registers once per incarnation (one run of its process). `ControllerRegistration.follow(before, after)` is called
-with each new metadata image, and sends a request unless the image has this incarnation. `SHIPPED` holds the settings of Kafka's
-default server.properties.
+with each new metadata image, and sends a request unless the image has this incarnation.
 """
 
 import uuid

@@ -1,10 +1,7 @@
 """Tests of replication throttles in a simulated cluster: the rate is respected, and only out-of-sync replicas are slowed.
 
-`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
-the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
-the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
-waits for the end. `run` and `until` advance simulated time, in milliseconds. `move` and `wait_until_moved` return the time taken.
-`throttle(side, rate)` sets the leader's or the follower's throttle, and None removes it.
+`move` and `wait_until_moved` return the time taken. `throttle(side, rate)` sets the leader's or the follower's throttle, and None
+removes it.
 """
 
 import pytest

@@ -1,11 +1,6 @@
 """Tests of simulated clusters with separate roles: broker-only, controller-only and combined nodes.
 
-`Machines` is a simulated cluster; `machines[n]` is node n on the host `b<n>`. A shape such as "bbbc" gives the roles: three
-brokers and one controller. `produce()` writes one record to `t` with acks=all and returns the error code, and `partition()`
-returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the condition
-holds, and returns the milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced
-data, and `stop()` is a clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b,
-`cut_connections` resets open connections, and `heal()` ends all network partitions.
+A shape such as "bbbc" gives the roles: three brokers and one controller.
 
 The controller detects a dead broker quickly by probing its port, but only trusts a probe of an address that it has reached
 before. Otherwise it waits for the broker's session to expire.

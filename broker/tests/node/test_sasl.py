@@ -2,11 +2,8 @@
 
 A newcomer is a connection that has not logged in yet; at most `NEWCOMERS_MAX` are kept, each for at most `LOGIN_MS`.
 
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
-request)` sends a client's request to node n, and returns the response. The fixture `machine` is one simulated machine:
-`start(**settings)` returns a running single-node `Broker`, and `run()` advances simulated time by a second. A `budget` accounts
-for the memory of incoming requests; a SASL listener has its own for connections before their login. Passwords contain "s3cret",
-so that tests can check that none is logged.
+A `budget` accounts for the memory of incoming requests; a SASL listener has its own for connections before their login. Passwords
+contain "s3cret", so that tests can check that none is logged.
 """
 
 import logging

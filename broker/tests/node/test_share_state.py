@@ -3,9 +3,7 @@
 A share group (KIP-932) acknowledges records one by one, and the share coordinator stores that state in an internal topic.
 `ShareState` is (state epoch, leader epoch, start offset, delivery complete count, batches). A `StoredBatch` is (first offset,
 last offset, state, delivery count), where state 0 is available and 2 acknowledged. A key is (group, topic id, partition), so
-`key[1:]` is the partition. `Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller;
-`machines[n]` is node n. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
-milliseconds that took.
+`key[1:]` is the partition.
 """
 
 from typing import Any

@@ -3,7 +3,7 @@
 New records then reuse those offsets, and must still be delivered.
 
 A share group (KIP-932) acquires and accepts records one by one. Its state is stored in an internal topic (`SHARE_GROUP_STATE`)
-through the persister, and can survive a power cut that the records do not. `Machines` is a simulated cluster of three brokers.
+through the persister, and can survive a power cut that the records do not.
 """
 
 import random

@@ -1,11 +1,7 @@
 """Tests of simulated brokers whose fsyncs take longer than a session: none is fenced, but one whose disk hangs is stopped.
 
-The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
-the topic `t`; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
-`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the
-condition holds, and returns the milliseconds that took. A machine's `fatal` lists the fatal errors of its broker. `machine` is a
-single simulated machine, whose `ready` counts completed starts. A broker checks its disk every `CHECK_MS`, and stops when no
-fsync has completed for `HANGS_MS`.
+`machine` is a single simulated machine, whose `ready` counts completed starts. A broker checks its disk every `CHECK_MS`, and
+stops when no fsync has completed for `HANGS_MS`.
 """
 
 import logging

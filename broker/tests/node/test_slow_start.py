@@ -1,8 +1,6 @@
 """Tests of a node whose log recovery takes long: it follows the quorum meanwhile, and handles topic changes and a stop.
 
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `run(ms)`
-advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. Recovery
-runs in small steps, which the scheduler `Slices` spreads over iterations (turns) of the event loop.
+Recovery runs in small steps, which the scheduler `Slices` spreads over iterations (turns) of the event loop.
 """
 
 import pytest

@@ -1,11 +1,9 @@
 """Tests of three simulated brokers with TLS on all listeners: encryption, client certificates, failover and renewal.
 
-`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
-request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time; `until(condition)` does
-so until the condition holds, and returns the milliseconds that took. `authority.issue(name, hosts)` makes a test certificate, and
-`days=-1` an expired one. `TlsLayer` encrypts a connection, with the shared resources in a `Side`. A broker checks its key store
-for changes every `CHECK_MS`. A newcomer is a connection that has not yet identified itself: at most `NEWCOMERS_MAX` are kept, and
-they count towards max.connections only after `SECURED_NEWCOMER_MS`. `End` is a protocol that sends nothing.
+`authority.issue(name, hosts)` makes a test certificate, and `days=-1` an expired one. `TlsLayer` encrypts a connection, with the
+shared resources in a `Side`. A broker checks its key store for changes every `CHECK_MS`. A newcomer is a connection that has not
+yet identified itself: at most `NEWCOMERS_MAX` are kept, and they count towards max.connections only after `SECURED_NEWCOMER_MS`.
+`End` is a protocol that sends nothing.
 """
 
 import asyncio

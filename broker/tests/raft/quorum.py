@@ -90,7 +90,10 @@ class Quorum:
 
 
 class Voter:
-    """One Raft node. Its disk survives crashes and restarts."""
+    """One Raft node: a `RaftDriver` with its log, on a simulated clock and disk (`storage`).
+
+    The disk survives crashes and restarts.
+    """
 
     def __init__(self, quorum: Quorum | None = None, node_id: int = 1) -> None:
         self.quorum = quorum or Quorum(0)
@@ -181,6 +184,7 @@ class Voter:
         return self.driver.append([value.encode() for value in values], done)
 
     def settle(self, milliseconds: int = 100) -> None:
+        """Let simulated time pass."""
         self.quorum.settle(milliseconds)
 
     def unfinished_snapshots(self) -> list[str]:
@@ -195,6 +199,7 @@ class Voter:
         self.clean = False
 
     def crash(self, seed: int = 0, mode: CrashMode = "process") -> None:
+        """Kill and reopen the node. The mode "torn" is a power cut, which may lose what was not fsynced."""
         self.kill(seed, mode)
         self.open()
 

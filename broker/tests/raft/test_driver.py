@@ -1,10 +1,7 @@
 """Tests of `RaftDriver` with a single voter on a simulated disk: it acknowledges records only once they are durable.
 
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
-only voter and waits until it leads, `settle(ms)` lets time pass, `crash` kills and reopens it, and `open` prepares a restart on
-the same disk. `answers` maps each appended value to the error code of its response, `listener.values` has the committed values,
-`listener.heard` describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop
-the node. The crash mode "torn" is a power cut, which may lose what was not fsynced.
+`answers` maps each appended value to the error code of its response, `listener.values` has the committed values, `listener.heard`
+describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop the node.
 """
 
 import errno

@@ -4,12 +4,8 @@
 lists the running nodes, and `wires.part(a, b)` cuts the network from a to b. `node_down(id)` is the failure detector's report
 that a node is dead.
 
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
-only voter and waits until it leads, `settle(ms)` lets time pass, `kill` ends its process, `crash` kills and reopens it, and
-`open` prepares a restart on the same disk. `answers` maps each appended value to the error code of its response,
-`listener.values` has the committed values, `listener.heard` describes each callback (a commit as "values @last offset"), and
-`failures` has the disk errors that would stop the node. The crash mode "torn" is a power cut, which may lose what was not
-fsynced.
+`answers` maps each appended value to the error code of its response, `listener.values` has the committed values, `listener.heard`
+describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop the node.
 """
 
 import errno

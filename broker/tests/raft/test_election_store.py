@@ -1,9 +1,6 @@
 """Tests of the `quorum-state` file, which stores a node's epoch and vote: Kafka's format, durability and damaged files.
 
 An `ElectionState` is (epoch, voted for, leader), where -1 means nobody.
-
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
-pass. The crash mode "torn" is a power cut, which may lose what was not fsynced.
 """
 
 import json

@@ -2,9 +2,6 @@
 
 `advance(offset)` records that the log is committed up to that offset. `check_change(leader_id, change)` raises if a truncation,
 or loading the snapshot `EpochEnd(epoch, end offset)`, would remove committed records.
-
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
-only voter and waits until it leads, `settle(ms)` lets time pass, and `crash` kills and reopens it.
 """
 
 import pytest

@@ -3,9 +3,6 @@
 A snapshot is identified by its `EpochEnd(epoch, end offset)`. `clean(now_ms, retention_bytes, retention_ms)` applies retention,
 where -1 means no limit. `compare(offset, epoch)` checks a follower's log end, and returns (where it diverges, the snapshot that
 it must load).
-
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
-pass, and `crash` kills and reopens it. The crash mode "torn" is a power cut, which may lose what was not fsynced.
 """
 
 import pytest

@@ -1,9 +1,7 @@
 """Tests of FetchSnapshot: a follower that is far behind downloads a snapshot, despite bad responses and disk errors.
 
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
-pass, `kill` ends its process, and `open` prepares a restart on the same disk. `listener.values` has the committed values,
-`listener.heard` describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop
-the node.
+`listener.values` has the committed values, `listener.heard` describes each callback (a commit as "values @last offset"), and
+`failures` has the disk errors that would stop the node.
 """
 
 import errno

@@ -1,9 +1,6 @@
 """Tests of Raft snapshot files: Kafka's checkpoint format, atomic creation, reading, and rejection of damaged files.
 
 A snapshot is identified by its `EpochEnd(epoch, end offset)`. It is written to a `.part` file, which is renamed after the fsync.
-
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
-pass. The crash mode "torn" is a power cut, which may lose what was not fsynced.
 """
 
 import random

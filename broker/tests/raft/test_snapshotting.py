@@ -3,8 +3,7 @@
 A snapshot is due `snapshot_interval_ms` after the first record that no snapshot covers, or after `snapshot_bytes` of such
 records. Offset 0 holds the leader's own first record, so after one append the log ends at 2.
 
-A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
-only voter and waits until it leads, and `settle(ms)` lets time pass. `failures` has the disk errors that would stop the node.
+`failures` has the disk errors that would stop the node.
 """
 
 import errno

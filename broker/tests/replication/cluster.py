@@ -176,7 +176,7 @@ class Replica:
 class Cluster:
     """Brokers with real logs and handlers, whose fetches and ISR changes the test delivers.
 
-    `max_wait_ms`: how long leaders hold a follower's fetch.
+    `max_wait_ms`: how long leaders hold a follower's fetch. The brokers are simulated, and `cluster[id]` is one of them.
     """
 
     def __init__(self, node_ids: Iterable[int] = (1, 2, 3), *, max_wait_ms: int = 0, **settings: str) -> None:
@@ -280,6 +280,7 @@ class Cluster:
         self.clock.run_until(self.clock.now_ms)
 
     def tick(self, milliseconds: int) -> None:
+        """Let simulated time pass."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def fetch(self, node_id: int, *, drop: str = "") -> tuple[FetchRequest, FetchResponse | None] | None:

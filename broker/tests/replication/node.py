@@ -46,7 +46,10 @@ def no_fetcher(leader_id: int, host: str, port: int) -> ReplicaFetcher:
 
 
 class Node:
-    """A node without a network. Its disk and the committed metadata (`agreed`) survive crashes."""
+    """A node without a network. Its disk and the committed metadata (`agreed`) survive crashes.
+
+    It is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk.
+    """
 
     def __init__(self, disk: type[SimulatedStorage] = SimulatedStorage, **settings: str) -> None:
         self.clock = SimulatedClock()
@@ -81,6 +84,7 @@ class Node:
         self.metadata.begin()
 
     def crash(self, seed: int = 0, mode: CrashMode = "process") -> None:
+        """Kill the node, and start it again."""
         self.storage.crash(random.Random(seed), mode)
         self.start()
 
@@ -92,15 +96,18 @@ class Node:
         return self.metadata.image
 
     def create(self, name: str = "t", number: int = 1, *, partitions: int = 1, **partition: object) -> None:
+        """Add a topic, by default t with one partition that this broker leads."""
         self.agree(
             TopicRecord(name=name, topic_id=topic_id(number)),
             *(partition_record(number, index, **partition) for index in range(partitions)),
         )
 
     def remove(self, number: int = 1) -> None:
+        """Delete a topic."""
         self.agree(RemoveTopicRecord(topic_id=topic_id(number)))
 
     def set(self, name: str, value: str | None, topic: str = "t") -> None:
+        """Change a setting of a topic."""
         self.agree(ConfigRecord(resource_type=2, resource_name=topic, name=name, value=value))
 
     def turn(self) -> None:
@@ -108,9 +115,11 @@ class Node:
         self.clock.run_until(self.clock.now_ms)
 
     def settle(self, milliseconds: int = 1000) -> None:
+        """Let simulated time pass."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def names(self) -> list[str]:
+        """Return the names of its partition directories."""
         return [name for name in self.storage.list_directory(ROOT) if "-0" in name or "-1" in name]
 
 

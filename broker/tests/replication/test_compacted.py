@@ -1,8 +1,4 @@
-"""Tests that an empty follower can replicate a compacted partition, whose offsets have gaps.
-
-A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records, and
-`catch_up(2)` repeats fetches and ISR changes until broker 2 is up to date.
-"""
+"""Tests that an empty follower can replicate a compacted partition, whose offsets have gaps."""
 
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
 

@@ -1,8 +1,4 @@
-"""Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), `agree` commits metadata records, and `turn` runs one iteration of the event loop.
-"""
+"""Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off."""
 
 from collections.abc import Callable
 from typing import Any

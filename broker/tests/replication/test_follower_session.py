@@ -5,11 +5,6 @@ A fetch reads only changed partitions, and a follower of an idle partition still
 A session's `unread` holds the partitions that the next fetch must read, as (topic id, topic name, index). A leader's
 `pending_isr` is the ISR that it has proposed, and `shrunk_isr` returns None if every follower is caught up.
 
-A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
-`fetch(2)` carries broker 2's next fetch to its leader and the response back, `catch_up(2)` repeats fetches and ISR changes until
-broker 2 is up to date, `decide(1)` passes broker 1's pending ISR change to the controller, `tick(ms)` lets time pass, and `turn`
-runs one iteration of the event loop.
-
 A broker in `cluster.deaf` gets no metadata until `hear`.
 """
 

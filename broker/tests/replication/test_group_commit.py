@@ -3,9 +3,6 @@
 It waits for as many appends as shared the previous fsync, for `LINGER_MS` at most.
 
 A partition's `writers` is that number of appends, and `held_from` is the first offset that it holds back, or `NEVER`.
-
-A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
-`fetch(2)` carries broker 2's next fetch to its leader and the response back, and `tick(ms)` lets time pass.
 """
 
 import pytest

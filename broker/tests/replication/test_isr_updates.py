@@ -4,9 +4,6 @@ Changes are batched, one request is in flight, and a change that may have been c
 
 A proposed ISR is "pending" until its outcome is known. After an error in `WITHDRAWN` it was definitely not applied. After one in
 `ABANDONED` it may have been, so it stays pending until new metadata arrives. Any other error is retried.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads).
 """
 
 from collections.abc import Callable

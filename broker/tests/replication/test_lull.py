@@ -3,9 +3,6 @@
 A lull begins `QUIET_AFTER_MS` after the last append or metadata change. Outside a lull, a fetch waits at most `SHORT_WAIT_MS`, so
 that a client that must fetch something else after such a change is not stuck in a long poll.
 
-A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
-disk. Its `send` does not wait but collects the response in `answers`.
-
 `request(wanted(topic, offset))` builds a Fetch, and `BY_NAME` is a version of it that uses topic names. `World` is a follower's
 fetcher, whose requests are collected in `asked`.
 """

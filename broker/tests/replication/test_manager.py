@@ -3,11 +3,6 @@
 `agreed` is the committed metadata that a restart replays; tests edit it to simulate changes while the node was down. A
 partition's directory is renamed to `*-delete` before it is deleted, and to `*-stray` if it is unknown and kept. The last argument
 of `replicas.append` is acks. `partition.consumers` is an ordered set of callbacks, one for each waiting fetch.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), `agree` commits metadata records, `set` changes a topic setting, `remove` deletes a topic,
-`turn` runs one iteration of the event loop, `settle(ms)` lets time pass, `crash` kills and restarts it, and `names` lists its
-partition directories.
 """
 
 import errno

@@ -1,10 +1,6 @@
 """Tests that changes of many partitions reach a follower over several responses, since it handles a response in one turn.
 
 One response has changes of at most `FILLED_PER_TURN` partitions, so that the follower's event loop is not blocked for long.
-
-A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
-`fetch(2)` carries broker 2's next fetch to its leader and the response back, `catch_up(2)` repeats fetches and ISR changes until
-broker 2 is up to date, and `tick(ms)` lets time pass.
 """
 
 from itertools import pairwise

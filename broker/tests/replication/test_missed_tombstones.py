@@ -2,9 +2,6 @@
 
 `may_have_missed_tombstones(partition, records, now_ms)` decides that for a follower that resumes an older copy of the log, and
 has just fetched `records`. A gap in their offsets shows that the leader has compacted.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), and `set` changes a topic setting.
 """
 
 from dataclasses import replace

@@ -1,9 +1,5 @@
 """Tests of `Partition`, mostly as the leader: appending, reading, checks of the leader epoch, and the high watermark.
 
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), `agree` commits metadata records, `set` changes a topic setting, and `settle(ms)` lets time
-pass.
-
 `Partition.append` takes (batch, acks, monotonic time, wall time), where `ALL_REPLICAS` is acks=all; `append_own` is for batches
 that the broker builds itself. `read` takes (offset, max bytes). `batch(n)` has n records. A partition's `image` is its state in
 the metadata, which `lead` and `follow` apply.

@@ -2,10 +2,6 @@
 
 The periodic task `checkpoint_high_watermarks` is also what retries the opening. `fail_reads` makes a file unreadable until
 `heal_reads`.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), `remove` deletes a topic, `settle(ms)` lets time pass, `crash` kills and restarts it, and
-`names` lists its partition directories.
 """
 
 import pytest

@@ -9,5 +9,6 @@ from .world import Node, running
 
 @pytest.fixture
 def node() -> Iterator[Node]:
+    """A started `Node` with the default settings."""
     with running() as started:
         yield started

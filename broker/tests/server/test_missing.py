@@ -1,10 +1,4 @@
-"""Tests that a request for a feature that this broker lacks gets an error, and is logged once for each client.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `codes(results)` lists the names of the results' error codes. A `Client` is one
-connection to the broker. Its `feed` passes raw bytes to the broker, and `transport.aborted` says whether the broker has dropped
-it.
-"""
+"""Tests that a request for a feature that this broker lacks gets an error, and is logged once for each client."""
 
 from collections.abc import Callable
 from typing import Any

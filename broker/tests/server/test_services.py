@@ -1,9 +1,4 @@
-"""Tests the lookups that `BrokerServices` offers to handlers: a partition's leader, and a broker's endpoint.
-
-The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
-clock and disk. It is also the controller, and the only voter of its quorum. The node's `services.metadata.image` is the current
-cluster metadata.
-"""
+"""Tests the lookups that `BrokerServices` offers to handlers: a partition's leader, and a broker's endpoint."""
 
 from dataclasses import replace
 

@@ -34,7 +34,10 @@ def split_frames(data: bytes) -> list[bytes]:
 
 
 class FakeTransport:
-    """An asyncio transport that records writes, pauses and closing."""
+    """An asyncio transport that records writes, pauses and closing.
+
+    `reading` says whether the broker still reads from it, and `aborted` whether the broker has dropped it.
+    """
 
     def __init__(self, node: Node, connection: Connection) -> None:
         self._node = node
@@ -79,7 +82,7 @@ class FakeTransport:
 
 
 class Client:
-    """One client of a node."""
+    """One connection to a node."""
 
     def __init__(self, node: Node, listener: str = "PLAINTEXT") -> None:
         self.node = node

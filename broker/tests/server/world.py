@@ -92,7 +92,11 @@ class Asked:
 
 
 class Node:
-    """One started broker."""
+    """A started broker with id 1 that runs without sockets on a simulated clock and disk.
+
+    It is also the controller, and the only voter of its quorum. It is advertised as broker.example:9092, and its log directory is
+    /data. `services.metadata.image` is the current cluster metadata.
+    """
 
     def __init__(self, **overrides: str) -> None:
         self.clock = SimulatedClock()
@@ -135,7 +139,10 @@ class Node:
         client_id: str = "test",
         peers: list[int] | None = None,
     ) -> Asked:
-        """Pass a request to its handler without waiting. `peers` collects the node ids that the handler marks as peers."""
+        """Pass a request to its handler without waiting. `peers` collects the node ids that the handler marks as peers.
+
+        The response is collected in `answers`.
+        """
         api = BY_KEY[request.API_KEY]
         chosen = api.last if version is None else version
         responses: list[Response] = []
@@ -171,6 +178,7 @@ class Node:
     # What most tests need.
 
     def topic(self, name: str, partitions: int = 1, **configs: str) -> str:
+        """Create a topic."""
         settings = [CreatableTopicConfig(name=key.replace("_", "."), value=value) for key, value in configs.items()]
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1, configs=settings)
         response: CreateTopicsResponse = self.ask(CreateTopicsRequest(topics=[topic], timeout_ms=1000))
@@ -212,6 +220,7 @@ def codes(items: Sequence[Any]) -> list[str]:
 
 @contextmanager
 def running(**overrides: str) -> Iterator[Node]:
+    """Yield a started `Node` with these settings."""
     node = Node(**overrides)
     yield node
     assert node.fatal == []

@@ -4,9 +4,6 @@ A share partition is a topic partition as one share group consumes it (KIP-932).
 share coordinator through a persister, which is a mock here. A read fences all leaders of earlier epochs. So a leader in a later
 epoch first asks for a summary, which names the last leader's epoch, then reads in that epoch to check the state against its log,
 and only then reads in its own.
-
-A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
-one partition that this broker leads), and `settle(ms)` lets time pass.
 """
 
 from dataclasses import replace

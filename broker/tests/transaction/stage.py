@@ -107,6 +107,7 @@ class Stage:
         return sent
 
     def write_markers(self) -> list[Sent]:
+        """Acknowledge the markers in `sent`."""
         sent = self.take()
         for request in sent:
             request.answer()
@@ -123,6 +124,7 @@ class Stage:
 
     @property
     def current(self) -> TransactionMetadata:
+        """Return the transaction's metadata."""
         return self.shard.transactions[ID]
 
     @property

@@ -3,9 +3,8 @@
 `Stage` is a coordinator with a simulated clock (`run` advances it by milliseconds) and an in-memory log. `init`, `add`, `verify`
 and `end(producer, protocol version)` send InitProducerId, AddPartitionsToTxn, its verify-only form, and EndTxn, which commits by
 default. Each returns a list that receives the response, and `errors` gives the error names. `begin(*partitions)` opens a
-transaction on topic t with a new producer; ids start at 100. `write_markers` acknowledges the markers in `sent`, `elect` fails
-over to a new coordinator, `current` is the transaction's metadata, and `written` lists the states in the log. `level` is the
-cluster's feature level `transaction.version`. Epochs are 16-bit numbers, so a producer id is exhausted at epoch 32766.
+transaction on topic t with a new producer; ids start at 100. `level` is the cluster's feature level `transaction.version`. Epochs
+are 16-bit numbers, so a producer id is exhausted at epoch 32766.
 """
 
 import pytest

@@ -3,8 +3,6 @@
 `Stage` is a transaction coordinator with a simulated clock, which `run` advances by milliseconds. `sent` has its unanswered
 marker requests, `take` removes and returns them, and a request's `answer` responds with one error per partition (success by
 default). `lead(*brokers)` sets the leaders of topic t's partitions: -1 is no leader, and no arguments delete the topic.
-`write_markers` acknowledges the markers in `sent`, `elect` fails over to a new coordinator, `current` is the transaction's
-metadata, and `written` lists the states in the log.
 """
 
 from dataclasses import replace

@@ -3,8 +3,7 @@
 `Stage` is a coordinator with a simulated clock (`run` advances it by milliseconds) and an in-memory log. `init`, `add`, `verify`
 and `end(producer, protocol version)` send InitProducerId, AddPartitionsToTxn, its verify-only form, and EndTxn, which commits by
 default. Each returns a list that receives the response, and `errors` gives the error names. `begin(*partitions)` opens a
-transaction on topic t with a new producer; ids start at 100. `write_markers` acknowledges the markers in `sent`, `elect` fails
-over to a new coordinator, `current` is the transaction's metadata, and `written` lists the states in the log.
+transaction on topic t with a new producer; ids start at 100.
 
 With `stage.log.hold`, appends stay uncommitted until `release`; `stage.log.refuse` fails the next append. A request that arrives
 while its transaction is ending is held for up to HOLD_MS.

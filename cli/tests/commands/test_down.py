@@ -1,7 +1,6 @@
 """Tests of `board down`, with a small process that holds the data directory's lock in place of a supervisor.
 
-The supervisor is the process of `board up`, which runs the message board's brokers and services. `board down` stops it with
-SIGTERM. `State(pid, base port)` is the file in which the supervisor publishes its state.
+`board down` stops the supervisor with SIGTERM. `State(pid, base port)` is the file in which the supervisor publishes its state.
 """
 
 import argparse

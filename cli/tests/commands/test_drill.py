@@ -1,8 +1,6 @@
 """Tests of `board drill` with a fake experiment: its output, its report, and the release of its lock after errors and signals.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`. `drills.measure`, which the tests replace, runs the experiment. `drill_lock.latest` reads the report of the last run.
+`drills.measure`, which the tests replace, runs the experiment. `drill_lock.latest` reads the report of the last run.
 """
 
 import argparse

@@ -1,6 +1,5 @@
 """Tests of `board status` with fake processes: it exits with 0 only if everything is healthy, and names each problem.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
 The command probes each process (`_health`, `_readiness`), reads the brokers' metrics (`find_problems`) and the groups' lag, and
 shows when a service last compared its read model with the services that own the data, its "origins" (`_comparison`).
 """

@@ -1,6 +1,5 @@
 """Tests of `board up` without a real board: following a detached supervisor's log, and validating options and variables.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
 The supervisor runs those processes. With `--detach` it runs in the background, and the command prints its log until the line
 "ready".
 """

@@ -1,9 +1,8 @@
 """Tests that a board's processes, ports and settings follow the stored list of its brokers (`Membership`).
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
-`Membership(initial count, broker ids, controller ids, quorum port base)` changes with `board brokers add` and `remove`; `adding`
-and `removing` name an unfinished change. With a port base, the metadata quorum is dynamic (KIP-853) and has stored its voters'
-addresses on those ports. Without one it is static.
+`Membership(initial count, broker ids, controller ids, quorum port base)` changes with `board brokers
+add` and `remove`; `adding` and `removing` name an unfinished change. With a port base, the metadata quorum is dynamic (KIP-853)
+and has stored its voters' addresses on those ports. Without one it is static.
 """
 
 from pathlib import Path

@@ -1,8 +1,8 @@
 """Tests of the purge's schedule on a fake clock: when it is due after restarts and failures, and what `status` prints.
 
-The purge is a periodic job that erases deleted content from all files. `Record` stores its schedule (`note_start(interval)`, at
-each start of the message board) and the latest outcome (`note(History(...))`, where `erased_until` is the time of the last
-success). `finding()` returns the status line and whether it is a fault. A drill is a failure experiment.
+`Record` stores the purge's schedule (`note_start(interval)`, at each start of the message board) and the latest outcome
+(`note(History(...))`, where `erased_until` is the time of the last success). `finding()` returns the status line and whether it
+is a fault.
 """
 
 import time

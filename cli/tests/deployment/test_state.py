@@ -1,7 +1,7 @@
 """Tests of the supervisor's state file, which counts only while its writer holds the data directory's lock.
 
-The supervisor is the process of `board up`, which runs the message board's brokers and services. `State` has its pid, base port,
-external broker, number of brokers, phase and processes. A `ProcessState` has a name, status, pid and number of restarts.
+`State` has the supervisor's pid, base port, external broker, number of brokers, phase and processes. A `ProcessState` has a name,
+status, pid and number of restarts.
 """
 
 import os

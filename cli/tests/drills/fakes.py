@@ -29,7 +29,10 @@ def snapshot(
     committed: int = 40,
     topics: Sequence[str] = (TOPIC, OFFSETS_TOPIC),
 ) -> Cluster:
-    """Return a snapshot of three brokers without lag. `controller` is the active controller's id and epoch."""
+    """Return a snapshot of three brokers without lag. `controller` is the active controller's id and epoch.
+
+    It describes partition 0, by default with all replicas in sync.
+    """
     position = Position("read-view", TOPIC, 0, committed, committed)
     return Cluster(
         brokers={node: Broker(node, "127.0.0.1", 9091 + node, fenced=node not in alive, answers=True) for node in ALL},
@@ -89,7 +92,10 @@ class FakePosting:
 
 
 class FakeDrill(Drill):
-    """Touches no broker. `done` lists the actions that it would have taken, and `reported` its messages."""
+    """Touches no broker. `done` lists the actions that it would have taken, and `reported` its messages.
+
+    It sees the given cluster snapshots in order, and repeats the last.
+    """
 
     posts_left: int | None = 0
 

@@ -1,6 +1,5 @@
 """Tests of which drills (failure experiments) a board can run, depending on its brokers, and of the error messages.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
 `boards.check(layout, drill name, replicas)` raises if the drill cannot run, and `boards.offered` lists those that can. A drill
 has a text `single` if it can also run with one replica.
 """

@@ -1,12 +1,6 @@
 """Tests of the drills that break brokers: which broker each breaks, and what it concludes from scripted measurements.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`.
-
-`FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists its actions in
-`done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default all in sync. The
-controller is broker 3, given as (id, epoch), and the group coordinator is broker 2. `FakePosting` has the measurements of the
+The controller is broker 3, given as (id, epoch), and the group coordinator is broker 2. `FakePosting` has the measurements of the
 users who post meanwhile: `refused`, `lost` and `waiting` posts, the longest delay until a post was visible (`silence_seconds`),
 and whether posts still become visible (`flows`).
 """

@@ -1,9 +1,7 @@
 """Tests of how the drills (failure experiments) about consumers choose their multiple-choice answer from measurements.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`. `popular` is the service whose consumer the drills stop or kill. `FakeDrill` touches no broker, and its `view` answers
-queries about the cluster.
+`popular` is the service whose consumer the drills stop or kill. `FakeDrill` touches no broker, and its `view` answers queries
+about the cluster.
 """
 
 import json

@@ -1,9 +1,8 @@
 """Tests of the `Drill` toolkit with real child processes: what it suspends or stops is restored, whatever fails.
 
-A drill is a failure experiment on the running cluster. It writes each change to a journal file first, so that the supervisor can
-undo the change if the drill dies. `children` has sleeping processes by name, and `became` waits until one is stopped or
-continued. `FakeView` returns the given cluster snapshots in order; `snapshot(leader, isr)` builds one, and its `controller` is
-(id, epoch).
+A drill writes each change to a journal file first, so that the supervisor can undo the change if the drill dies. `children` has
+sleeping processes by name, and `became` waits until one is stopped or continued. `FakeView` returns the given cluster snapshots
+in order; `snapshot(leader, isr)` builds one, and its `controller` is (id, epoch).
 """
 
 import os

@@ -1,8 +1,7 @@
 """Tests of the journal in which a drill records the processes that it has suspended, so that others can resume them.
 
-A drill is a failure experiment. `suspend` sends SIGSTOP, and `hold` tells the supervisor not to restart a process until
-`release`. `restore` undoes a dead drill's changes. `became` waits until a child is stopped or continued, and a `waitid` that
-returns None shows that it was not.
+`suspend` sends SIGSTOP, and `hold` tells the supervisor not to restart a process until `release`. `restore` undoes a dead drill's
+changes. `became` waits until a child is stopped or continued, and a `waitid` that returns None shows that it was not.
 """
 
 import os

@@ -1,10 +1,8 @@
 """Tests of the drills that migrate the brokers to Apache Kafka and back, with fake restarts: order, rollback and answer.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`. `FakeDrill` touches no broker, and lists its actions in `done`. The stored `ApacheKafka(java, home, broker ids)` says
-which brokers run Apache Kafka instead of tinykraft. `migration.check` runs `tinykraft migrate check`, and returns the brokers to
-move, in order. `silence_seconds` is the longest delay until a user's post was visible.
+The stored `ApacheKafka(java, home, broker ids)` says which brokers run Apache Kafka instead of tinykraft. `migration.check` runs
+`tinykraft migrate check`, and returns the brokers to move, in order. `silence_seconds` is the longest delay until a user's post
+was visible.
 """
 
 import subprocess

@@ -1,7 +1,6 @@
 """Tests of the events from which a page draws the timeline of a drill (failure experiment).
 
-`snapshot(leader, isr, alive)` describes partition 0 on three brokers. A period begins with an event that has a label, and ends
-with one of the same kind that has none.
+A period begins with an event that has a label, and ends with one of the same kind that has none.
 """
 
 from dataclasses import replace

@@ -1,9 +1,9 @@
 """Tests of `Posting`, which posts in threads during a drill and measures when each post appears, against fake services.
 
-A drill is a failure experiment. `Posting` counts the posts that were accepted (`taken`), `refused`, visible (`shown`) and not yet
-visible (`waiting`). `silence_seconds` is the longest delay until a post was visible, and `newest_shown` the time of the newest
-visible post. `FakePeople` accepts every second request (`asked` counts them), lists the posts only once its `shown` is set, and
-does not respond to reads while `silent`.
+`Posting` counts the posts that were accepted (`taken`), `refused`, visible (`shown`) and not yet visible (`waiting`).
+`silence_seconds` is the longest delay until a post was visible, and `newest_shown` the time of the newest visible post.
+`FakePeople` accepts every second request (`asked` counts them), lists the posts only once its `shown` is set, and does not
+respond to reads while `silent`.
 """
 
 import time

@@ -1,12 +1,6 @@
 """Tests of how the drills (experiments) about producers choose their multiple-choice answer, with fake writers.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`.
-
-`FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists its actions in
-`done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default all in sync. A
-`Writer` produces one record to a practice topic (the "playground"), and returns the seconds until its acknowledgement. None
+A `Writer` produces one record to a practice topic (the "playground"), and returns the seconds until its acknowledgement. None
 stands for a failed write.
 """
 

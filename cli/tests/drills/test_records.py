@@ -1,9 +1,7 @@
 """Tests of how the drills (experiments) about records choose their multiple-choice answer from the records they find.
 
-A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
-(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
-`facts`. Each test is named after its drill (one post, one comment, six posts, likes in turn, deleted post). `record(key, offset)`
-builds a Kafka record, whose key is a post's id. `FakeDrill` touches no broker.
+Each test is named after its drill (one post, one comment, six posts, likes in turn, deleted post). `record(key, offset)` builds a
+Kafka record, whose key is a post's id. `FakeDrill` touches no broker.
 """
 
 import json

@@ -1,9 +1,7 @@
 """Tests that running a drill (failure experiment) waits for a healthy cluster before and after, and reports failures.
 
 `run.measure` runs the drill's function from `SCRIPTS`, and returns its `Outcome(index of the answer, whether the lesson's
-statement holds)`. `FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists
-its actions in `done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default
-all in sync.
+statement holds)`.
 """
 
 import pytest

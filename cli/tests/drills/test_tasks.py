@@ -1,8 +1,7 @@
 """Tests of how the drill that kills a Celery worker chooses its multiple-choice answer from the steps that were printed.
 
-A drill is a failure experiment. This one asks whether a task of three steps is lost, continued or begun again when its worker
-dies. `judge` returns the `answer`, and whether the lesson's statement `holds`: the task is begun again, runs to its last step,
-and leaves the queue empty.
+The drill asks whether a task of three steps is lost, continued or begun again when its worker dies. `judge` returns the `answer`,
+and whether the lesson's statement `holds`: the task is begun again, runs to its last step, and leaves the queue empty.
 """
 
 import pytest

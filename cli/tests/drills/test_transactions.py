@@ -1,8 +1,8 @@
 """Tests of the drill that kills a transactional producer: how it judges what consumers read, and its cleanup.
 
-A drill is a failure experiment. A producer writes the orders A, B and C in a transaction and dies, a plain producer writes x, and
-a successor writes the orders again and commits. `judge(first offset, ...)` returns the `answer` to which orders a read_committed
-consumer sees, and whether the lesson's statement `holds`.
+A producer writes the orders A, B and C in a transaction and dies, a plain producer writes x, and a successor writes the orders
+again and commits. `judge(first offset, ...)` returns the `answer` to which orders a read_committed consumer sees, and whether the
+lesson's statement `holds`.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
 """Tests of `ClusterView`, with which drills poll the cluster, on scripted snapshots: reported changes, waits and lag.
 
-A drill is a failure experiment. A `Cluster` is one snapshot, and an empty one means that no broker responded. `report_changes`
-takes a snapshot and reports how it differs from the previous one. Timeouts are in seconds. `popular` is one of the services'
-consumer groups (BUILT_IN_GROUPS).
+A `Cluster` is one snapshot, and an empty one means that no broker responded. `report_changes` takes a snapshot and reports how it
+differs from the previous one. Timeouts are in seconds. `popular` is one of the services' consumer groups (BUILT_IN_GROUPS).
 """
 
 from collections.abc import Iterator

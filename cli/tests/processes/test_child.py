@@ -1,7 +1,7 @@
 """Tests of `Child`, the supervisor's handle on one process, with small real programs: start, readiness, signals and log.
 
-The supervisor is the process of `board up`, which runs the message board's brokers and services. `end_of()` is None until the
-process has ended, and then says how it ended. The second argument of `wait_until` names what is awaited.
+`end_of()` is None until the process has ended, and then says how it ended. The second argument of `wait_until` names what is
+awaited.
 """
 
 import os

@@ -1,8 +1,7 @@
 """Tests of `board brokers add` and `remove`: the choice of ids, and rejected requests. tests/e2e runs the real steps.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
-`Membership(initial count, broker ids, controller ids)` is its stored list of brokers, in which `removing` names an unfinished
-removal. A drill is a failure experiment, and `ApacheKafka` records brokers that were migrated to Apache Kafka.
+`Membership(initial count, broker ids, controller ids)` is a board's stored list of brokers, in which `removing` names an
+unfinished removal. A drill is a failure experiment, and `ApacheKafka` records brokers that were migrated to Apache Kafka.
 """
 
 from pathlib import Path

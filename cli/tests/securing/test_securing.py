@@ -1,9 +1,8 @@
 """Tests of a secured board without starting it: the decision to secure it, its secrets and certificates, and its ACLs.
 
-A board is one installation of the message board. Securing it means TLS, logins and ACLs on its brokers, and a password on Valkey.
-`choice.decide(directory, explicit wish)` returns True, False, or None for the unsecured default. `Security.prepare` and
-`files.write(paths, hosts, client settings)` write the secrets, and `tick` renews certificates. Each service has a `ClientFile` of
-Kafka client properties.
+Securing a board means TLS, logins and ACLs on its brokers, and a password on Valkey. `choice.decide(directory, explicit wish)`
+returns True, False, or None for the unsecured default. `Security.prepare` and `files.write(paths, hosts, client settings)` write
+the secrets, and `tick` renews certificates. Each service has a `ClientFile` of Kafka client properties.
 """
 
 import ssl

@@ -1,7 +1,7 @@
 """Tests that a board raises the Kafka feature levels of its own brokers at startup, and never those of an external cluster.
 
-A board is one installation of the message board. A feature level switches a protocol on for the whole cluster. A cluster that an
-older release created lacks the LEVELS, so both `board up` and docker-compose.yml raise them.
+A feature level switches a protocol on for the whole cluster. A cluster that an older release created lacks the LEVELS, so both
+`board up` and docker-compose.yml raise them.
 """
 
 import subprocess

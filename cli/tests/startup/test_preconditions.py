@@ -1,6 +1,5 @@
 """Tests of the checks before a board starts (directory, disk space, ports, brokers), and of the remedies in their messages.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
 Each `check_*` function raises CliError, or returns if all is well.
 """
 

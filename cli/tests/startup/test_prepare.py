@@ -1,6 +1,5 @@
 """Tests of the steps before the services start, against real brokers: topics, the cluster id, migrations and keys.
 
-A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
 Each step takes a callback that it calls while it waits, and that raises to cancel the start: here `go_on` or `stop`. TOPICS are
 the event topics. Each has a dead letter topic (.dlt) for each of the consumer GROUPS.
 """

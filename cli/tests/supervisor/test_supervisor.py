@@ -1,8 +1,8 @@
 """Tests of a real supervisor over small children (fake_board.py): start order, restarts, and shutdown without leftovers.
 
-The supervisor is the process of `board up`, which runs the message board's brokers and services. `Supervised` is the supervisor's
-process. `start("NAME=BEHAVIOUR", ...)` names its children, `until` reads its output up to a line with that text, and `end` waits
-for its exit status. `pids(name)` has a pid for each start of a child, and `left_behind` lists the children that are still alive.
+`Supervised` is the supervisor's process. `start("NAME=BEHAVIOUR", ...)` names its children, `until` reads its output up to a line
+with that text, and `end` waits for its exit status. `pids(name)` has a pid for each start of a child, and `left_behind` lists the
+children that are still alive.
 
 A child is `good`, always `dies` before it listens, dies `once`, `refuses` a setting with exit status 2, or is `stubborn` and
 ignores SIGTERM. The first child starts before the others.

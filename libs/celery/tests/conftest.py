@@ -64,6 +64,7 @@ class Consumer:
         return self.messages
 
     def take(self) -> Message:
+        """Return the next message, unacknowledged."""
         if not self.messages:
             self.connection.drain_events(timeout=120)
         return self.messages.pop(0)
@@ -100,6 +101,7 @@ class Project:
         self.app.pool.force_close_all()
 
     def send(self, task: str, *args: object, **options: Any) -> Any:
+        """Send a task, as in `send("work", name)`."""
         return self.app.send_task(task, args, **{"ignore_result": True, **options})
 
     def set_group(self, **settings: int) -> None:
@@ -111,6 +113,7 @@ class Project:
         return self._stack.enter_context(Connection(self.url, connect_timeout=120))
 
     def consume(self, *queues: str | KombuQueue, prefetch: int = 1) -> Consumer:
+        """Start a consumer in this process."""
         declared = [KombuQueue(queue) if isinstance(queue, str) else queue for queue in queues or ["celery"]]
         return Consumer(self.connect(), declared, prefetch)
 
@@ -148,14 +151,19 @@ class Project:
         return [JournalEntry(*json.loads(line)) for line in lines if line.startswith(f'["{what}"')]
 
     def names(self, what: str) -> list[object]:
+        """Return the names that the workers' tasks have logged with an event, such as "began" or "ended"."""
         return [entry.name for entry in self.entries(what)]
 
     def wait_for(self, what: str, count: int) -> list[JournalEntry]:
+        """Wait until the workers' tasks have logged an event, such as "began" or "ended"."""
         wait_until(lambda: len(self.entries(what)) >= count, f"{count} tasks to have {what}")
         return self.entries(what)
 
     def wait_for_counts(self, **counts: int) -> None:
-        """Wait until the queue has these counts, and all its other counts are 0."""
+        """Wait until the queue has these counts, and all its other counts are 0.
+
+        The counts are those of waiting, held (by a consumer), delayed and dead tasks.
+        """
         wait_until(lambda: {k: v for k, v in self.queue.counts()._asdict().items() if v} == counts, f"the queue to have {counts}")
 
     def open(self, gate: str) -> None:
@@ -187,10 +195,12 @@ def bootstrap(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def make_project(tmp_path: Path) -> Iterator[Callable[..., Project]]:
+    """A function that builds a `project` with options in its URL."""
     with ExitStack() as stack:
         yield lambda bootstrap, **options: Project(bootstrap, tmp_path, stack, **options)
 
 
 @pytest.fixture
 def project(bootstrap: str, make_project: Callable[..., Project]) -> Project:
+    """A Celery application with its own namespace (topic prefix) on a real broker."""
     return make_project(bootstrap)

@@ -1,14 +1,7 @@
 """Tests the Celery transport against real brokers that drop connections, are killed, lack features, or enforce TLS and ACLs.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
-process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
-`drain(seconds)` returns what has arrived. `workers(n)` starts worker processes. Their tasks log "began" and "ended", which
-`wait_for` and `names` read. A task `work(name, seconds, gate)` with a gate runs until `project.open(gate)`.
-
 `ours` is a shared tinykraft broker, whose `faults().disconnect(api, when)` drops connections before or after it handles a
-request. `main` is the command `tinykraft-celery`. `soak_after(1, ...)` runs all parameters but the first only in the soak tier.
+request. `main` is the command `tinykraft-celery`.
 """
 
 import random

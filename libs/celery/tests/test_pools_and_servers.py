@@ -1,10 +1,8 @@
 """Tests the Celery transport under the real gevent, eventlet and uWSGI, which are installed only for these tests.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. The tasks (deployed_app.py) log events
-such as "began" and "ended", which `wait_for` and `names` read. `work(name, seconds, gate)` runs until `project.open(gate)`,
-`flaky` retries once, `fan_out` sends a `work` task for each name, and `block` waits in a C call until its named pipe is opened.
+The tasks (deployed_app.py) log events such as "began" and "ended", which `wait_for` and `names` read. `work(name, seconds, gate)`
+runs until `project.open(gate)`, `flaky` retries once, `fan_out` sends a `work` task for each name, and `block` waits in a C call
+until its named pipe is opened.
 """
 
 import json

@@ -1,15 +1,8 @@
 """Tests the transport with real Celery worker processes, which run the tasks of sample_app.py against a real broker.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
-process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
-`drain(seconds)` returns what has arrived.
-
-`workers(n)` starts worker processes. Their tasks log "began" and "ended", which `wait_for` and `names` read. A task `work(name,
-seconds, gate)` with a gate runs until `project.open(gate)`. `fan_out` sends a `work` task for each name, and `flaky(name,
-countdown)` retries once. `poison(name, whole_worker)` kills its worker or only its process, until `project.open("cure")`.
-`set_group` configures the queue's Kafka share group, which locks each delivered task.
+`fan_out` sends a `work` task for each name, and `flaky(name, countdown)` retries once. `poison(name, whole_worker)` kills its
+worker or only its process, until `project.open("cure")`. `set_group` configures the queue's Kafka share group, which locks each
+delivered task.
 """
 
 import os

@@ -20,7 +20,10 @@ class Sent:
 
 @dataclass
 class FakeBroker:
-    """`refuse` returns the error for a record, or None to store it. With `silent`, no delivery reports are sent."""
+    """`refuse` returns the error for a record, or None to store it. With `silent`, no delivery reports are sent.
+
+    The list `log` has the accepted records.
+    """
 
     log: list[Sent] = field(default_factory=list)
     refuse: Callable[[Sent], KafkaError | None] = lambda sent: None
@@ -34,6 +37,7 @@ class FakeBroker:
         return self.producers[-1]
 
     def values(self, key: str) -> list[str]:
+        """Return the accepted values of one key, as text."""
         return [sent.value.decode() for sent in self.log if sent.key == key]
 
 

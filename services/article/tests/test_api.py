@@ -1,10 +1,7 @@
 """The article service's REST API through Django's test client: responses, validation, paging, likes and database outages.
 
-`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest. `outbox_events()` returns the events
-that the service has written to its outbox table for Kafka. The fixture `database` runs a test on SQLite and again on PostgreSQL,
-unless the test is parametrized with one of them. `database_at(url)` points Django at another database. An article has a `version`
-for its content, and separate ones for its likes and its moderation. Korean texts are arbitrary samples, except where a comment
-explains them.
+`database_at(url)` points Django at another database. An article has a `version` for its content, and separate ones for its likes
+and its moderation. Korean texts are arbitrary samples, except where a comment explains them.
 """
 
 import re

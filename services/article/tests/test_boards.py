@@ -1,8 +1,7 @@
 """The REST API for boards: the six default ones, and how staff create, change and reorder them.
 
 A board is a category of articles, with a Korean and an English name. On a `staff_only` board only staff may post, `listed` says
-whether the site's navigation shows it, and `reading` says who may read it. `client_of(id)` is a test client with that user's
-token.
+whether the site's navigation shows it, and `reading` says who may read it.
 """
 
 from typing import Any

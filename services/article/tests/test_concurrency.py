@@ -1,9 +1,7 @@
 """Concurrent writes from threads keep counts correct, versions without gaps, and an article's events in version order.
 
-`at_once` runs functions in concurrent threads. `outbox_events()` returns the events that the service has written to its outbox
-table for Kafka. An event's subject is its article's id. An article's content and its likes are separate aggregates, each with its
-own version counter. The fixture `database` runs a test on SQLite and again on PostgreSQL, unless the test is parametrized with
-one of them.
+An event's subject is its article's id. An article's content and its likes are separate aggregates, each with its own version
+counter.
 """
 
 import contextlib

@@ -1,7 +1,7 @@
 """Emptying an article erases its title and content, but keeps the row so that its comments stay readable.
 
-`DELETE /v1/articles/ID/text` empties an article. That also unpins it, but leaves it locked. `client_of(id)` is a test client with
-that user's token. `OutboxEvent` has the events that wait to be sent to Kafka. The sample texts mean "title" and "body".
+`DELETE /v1/articles/ID/text` empties an article. That also unpins it, but leaves it locked. `OutboxEvent` has the events that
+wait to be sent to Kafka. The sample texts mean "title" and "body".
 """
 
 from typing import Any

@@ -2,7 +2,7 @@
 
 These tests fail at each step that is missing when a field is added (docs/add-a-field.md). A post is an `Article`. `Post` and
 `PostSummary` declare its fields in full and in lists. POST_TEXTS are the text fields that an author writes, and POST_HEADINGS are
-the short ones among them, such as the title. `client_of(id)` is a test client with that user's token.
+the short ones among them, such as the title.
 """
 
 from typing import Any

@@ -1,8 +1,6 @@
 """After staff hide an article, only they and its author can read it, and its events do not have its content.
 
-`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest. `outbox_events()` returns the events
-that the service has written to its outbox table for Kafka. The route `states` gives other services the current state of articles,
-and `access` tells them who may read one.
+The route `states` gives other services the current state of articles, and `access` tells them who may read one.
 """
 
 from typing import Any

@@ -1,8 +1,6 @@
 """Staff hide, lock, pin, move and delete articles. Each decision adds one row to the public moderation log, and one event.
 
-A post is an article. `client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest.
-`outbox_events()` returns the events that the service has written to its outbox table for Kafka. `at_once` runs functions in
-concurrent threads. "왜냐하면" ("because") is the sample reason.
+A post is an article. "왜냐하면" ("because") is the sample reason.
 
 Every decision publishes `article.decided`. Locks and pins also publish `article.moderated`, which has its own version counter.
 Hiding, restoring, moving and deleting raise the version of the article itself (the aggregate "article").

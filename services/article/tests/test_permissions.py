@@ -1,7 +1,4 @@
-"""Permissions of the REST API: reading is open, writing needs a token, and members cannot change each other's articles.
-
-`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest.
-"""
+"""Permissions of the REST API: reading is open, writing needs a token, and members cannot change each other's articles."""
 
 from typing import Any
 

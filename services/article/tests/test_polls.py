@@ -1,8 +1,4 @@
-"""Polls through the REST API: voting, editing, hidden names, privacy, removal, and the events.
-
-`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest. `outbox_events()` returns the events
-that the service has written for Kafka.
-"""
+"""Polls through the REST API: voting, editing, hidden names, privacy, removal, and the events."""
 
 from datetime import timedelta
 from typing import Any

@@ -2,7 +2,7 @@
 
 A limit such as `posts=2/1h` allows two posts (articles) in an hour. `new-posts` applies during an account's first day, and is by
 default 6 in ten minutes and 15 in a day. A user id contains its creation time, so `next_id()` is a new account, and 7 an old one.
-`client_of(id)` has a token without limits, like an operator's. `at_once` runs functions in concurrent threads.
+`client_of(id)` has a token without limits, like an operator's.
 """
 
 import time

@@ -1,9 +1,8 @@
 """The REST API when a board, or the whole site, is readable only by members or by staff.
 
-A board is a category of articles (posts), and its field `reading` says who may read it. `client_of(id)` is a test client with
-that user's token, and a plain `Client()` is a guest. `/v1/reading` has the policy for the whole site. Other services cache the
-policy, and learn through Valkey that its `revision` has changed. With READING_CHECKS=strict they refuse reads while they do not
-know the policy. No Valkey runs in these tests.
+A board is a category of articles (posts), and its field `reading` says who may read it. `/v1/reading` has the policy for the
+whole site. Other services cache the policy, and learn through Valkey that its `revision` has changed. With READING_CHECKS=strict
+they refuse reads while they do not know the policy. No Valkey runs in these tests.
 """
 
 from typing import Any

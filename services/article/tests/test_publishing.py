@@ -1,9 +1,7 @@
 """Events get from the outbox table to Kafka in order. The tests use a real broker and relay, and some use real processes.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. It runs in the `worker` process, or here in a thread. `read_topic` returns all records (`Taken`), `by_key` groups
-their events by article id, and `without_repetition` removes duplicate deliveries. `ServiceProcess` runs a `manage.py` command as
-a server process during a `with` block, and its `ready()` requests /readyz. The code calls `crash_points.reach` just before a
+The relay runs in the `worker` process, or here in a thread. `read_topic` returns all records (`Taken`), `by_key` groups their
+events by article id, and `without_repetition` removes duplicate deliveries. The code calls `crash_points.reach` just before a
 commit, which the tests patch to fail or hold a transaction.
 """
 

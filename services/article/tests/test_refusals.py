@@ -1,7 +1,6 @@
 """When a write function rejects a call, its exception has a message that states the rule.
 
-`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka. `Caller(id, name)` is the
-logged-in user.
+`Caller(id, name)` is the logged-in user.
 """
 
 from functools import partial

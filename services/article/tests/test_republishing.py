@@ -3,7 +3,7 @@
 The fixture `stores` has a real database and broker, and can copy, restore or lose either. `stores.send()` sends the outbox to
 Kafka, `stores.events()` reads the log, and `stores.cut_log(offsets)` deletes the records before these offsets. `stores.fault()`
 returns the mismatch between database and log that the service detects ("" for none), and `stores.lacks()` the reasons why
-consumers could not be rebuilt from this log. `either_database` runs a test on SQLite, and in the soak tier on PostgreSQL too.
+consumers could not be rebuilt from this log.
 
 A routine republish is one without a fault. It precedes a purge, which erases deleted texts by cutting off the older log. In a
 republish's result, `begins` has the offsets at which it began, `raised` counts the rows that differed in the log and so got a

@@ -1,7 +1,6 @@
 """The write functions save rows and their outbox event in one transaction: both or neither.
 
-`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka. An article's content and its
-likes are separate aggregates, each with its own version.
+An article's content and its likes are separate aggregates, each with its own version.
 """
 
 from collections.abc import Callable

@@ -1,8 +1,4 @@
-"""The routes that list all articles and likes of one person, and remove them in batches. They are for that person and staff.
-
-`client_of(id)` is a test client that is logged in as that user. `outbox_events()` returns the events in the outbox table, which
-the service later sends to Kafka.
-"""
+"""The routes that list all articles and likes of one person, and remove them in batches. They are for that person and staff."""
 
 from typing import Any
 

@@ -1,8 +1,7 @@
 """The comment service's REST API through Django's test client: responses, validation, thread order, paging and deletion.
 
 A tombstone is a deleted comment that stays as an empty placeholder because it has replies. A thread is all comments of an
-article; its version rises with each change. `client_of(id)` is a test client that is logged in as that user. `outbox_events()`
-returns the events in the outbox table, which the service later sends to Kafka.
+article; its version rises with each change.
 """
 
 import json

@@ -1,9 +1,7 @@
 """The comments of a deleted or hidden article can be neither read nor written. Also tests the routes that locate comments.
 
-The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
-`others.article()` adds an article and returns its dict, which a test may change. `others.hold()` freezes read-view's copy, and
-`others.down` names the services that fail. `client_of(id)` is a test client that is logged in as that user. AUTHOR wrote the
-article, and WRITER the comments.
+`others.hold()` freezes read-view's copy, and `others.down` names the services that fail. AUTHOR wrote the article, and WRITER the
+comments.
 """
 
 from collections.abc import Iterator
@@ -24,6 +22,7 @@ JSON = "application/json"
 
 @pytest.fixture
 def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
+    """A fake of the article service and read-view."""
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)

@@ -1,8 +1,6 @@
 """Concurrent writes from threads keep counts correct, versions without gaps, and a thread's events in version order.
 
-`at_once` runs functions in parallel threads and waits for them. A `Thread` row has an article's comment count, and a version that
-rises with each change of its comments. `outbox_events()` returns the events in the outbox table, which the service later sends to
-Kafka.
+`at_once` runs functions in parallel threads and waits for them.
 """
 
 import contextlib

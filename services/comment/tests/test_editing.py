@@ -1,7 +1,6 @@
 """Editing a comment: only its author may, and optimistic locking keeps two editors from overwriting each other.
 
-An edit may name the `version` that it is based on, and gets a 409 if the comment has changed since. `client_of(id)` is a test
-client that is logged in as that user.
+An edit may name the `version` that it is based on, and gets a 409 if the comment has changed since.
 """
 
 from typing import Any

@@ -1,8 +1,4 @@
-"""Before a purge (which erases deleted texts from all files), the comments of deleted articles are deleted.
-
-The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
-`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka.
-"""
+"""Before a purge (which erases deleted texts from all files), the comments of deleted articles are deleted."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -22,6 +18,7 @@ NEVER_WRITTEN = 5  # An article id that no service knows. Its comments are kept.
 
 @pytest.fixture
 def others(settings: Any) -> Iterator[BoardServices]:
+    """A fake of the article service and read-view."""
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)

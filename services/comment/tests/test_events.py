@@ -1,7 +1,4 @@
-"""The events that are built from model instances match their JSON Schemas and have the instances' values.
-
-A `Thread` row has an article's comment count, and a version that rises with each change of its comments.
-"""
+"""The events that are built from model instances match their JSON Schemas and have the instances' values."""
 
 from datetime import UTC, datetime
 

@@ -1,7 +1,7 @@
 """Every field that `board_events.fields` declares for a comment is stored, served, published, imported and erased.
 
 A "text" is a field that the writer types, such as `content`; COMMENT_TEXTS has their names. These tests fail when a field is
-declared but not handled everywhere. `client_of(id)` is a test client that is logged in as that user.
+declared but not handled everywhere.
 """
 
 from typing import Any

@@ -1,7 +1,6 @@
 """The import command keeps the original ids and times in both rows and events, and imports all records or none.
 
-The command reads one JSON record for each line from stdin. A `Thread` row has an article's comment count, and a version that
-rises with each change of its comments.
+The command reads one JSON record for each line from stdin.
 """
 
 import io

@@ -1,7 +1,6 @@
 """The migrations match the models and convert existing data, and the database's constraints reject invalid rows.
 
-A comment's `path` is the ids of its ancestors and its own id, each as 16 hex digits, so sorting by path gives thread order. A
-`Thread` row has an article's comment count, and a version that rises with each change of its comments.
+A comment's `path` is the ids of its ancestors and its own id, each as 16 hex digits, so sorting by path gives thread order.
 """
 
 from importlib import import_module

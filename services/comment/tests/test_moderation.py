@@ -1,9 +1,6 @@
 """Moderation of comments: hiding, deleting, locked articles, and removing all of one person. Each decision is logged once.
 
-The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
-`others.article()` adds an article and returns its dict, which a test may change, and `others.down` names the services that fail.
-`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka. `at_once` runs functions in
-parallel threads. The Korean reasons for hiding are 욕설 (abuse) and 광고 (advertising).
+The Korean reasons for hiding are 욕설 (abuse) and 광고 (advertising).
 """
 
 import contextlib
@@ -30,6 +27,7 @@ JSON = "application/json"
 
 @pytest.fixture
 def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
+    """A fake of the article service and read-view."""
     found, fresh = BoardServices(), articles.Articles()
     for name, value in found.settings.items():
         setattr(settings, name, value)

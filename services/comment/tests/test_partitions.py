@@ -2,7 +2,7 @@
 
 Keys are ids that encode their creation time. The history topic has one `Period(from_ms, partitions)` for each partition count,
 and a key is hashed over the count of its creation time, so only newer ids use the added partitions. A new count applies
-NOTICE_SECONDS after it is recorded. The default count is 3. The relay is the thread that sends the outbox table to Kafka.
+NOTICE_SECONDS after it is recorded. The default count is 3.
 """
 
 import io

@@ -1,8 +1,7 @@
 """Comment events get from the outbox table to Kafka, with a real broker and real processes. servicekit tests the relay itself.
 
-The relay is the worker's thread that sends the outbox. `ServiceProcess` runs `manage.py web` or `worker` with a log file, and
-`ready()` requests its readiness probe. `by_key` groups a topic's events by their key (the article id), and `without_repetition`
-drops those that were sent twice. `either_database` runs a test on SQLite, and in the soak tier on PostgreSQL too.
+The relay is the worker's thread that sends the outbox. `by_key` groups a topic's events by their key (the article id), and
+`without_repetition` drops those that were sent twice.
 """
 
 import json

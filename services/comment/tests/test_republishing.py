@@ -4,8 +4,7 @@ The fixture `stores` has a real database and broker. `stores.send()` sends the o
 topic), and `stores.cut_log(result.begins)` deletes all records before a republish. `stores.fault()` returns the mismatch between
 database and log that the service detects, and `stores.lacks()` why consumers could not be rebuilt from the log. A routine
 republish is one without a fault. In a result, `raised` counts the rows that got a higher version than the log's, and `deleted`
-the comments that only the log had. A `Thread` row has an article's comment count, and a version that rises with each change of
-its comments.
+the comments that only the log had.
 """
 
 from contextlib import closing

@@ -1,7 +1,6 @@
 """The read queries return the right rows, and a list takes one query however long it is.
 
-A comment's `path` is the ids of its ancestors and its own id, each as 16 hex digits, so sorting by path gives thread order. A
-`Thread` row has an article's comment count, and a version that rises with each change of its comments.
+A comment's `path` is the ids of its ancestors and its own id, each as 16 hex digits, so sorting by path gives thread order.
 """
 
 import pytest

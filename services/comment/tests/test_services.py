@@ -1,8 +1,6 @@
 """The write functions save rows and their outbox event in one transaction: both or neither.
 
-A `Thread` row has an article's comment count, and a version that rises with each change of its comments. `outbox_events()`
-returns the events in the outbox table, which the service later sends to Kafka. A deleted comment that has replies keeps an empty
-row until its last reply is deleted.
+A deleted comment that has replies keeps an empty row until its last reply is deleted.
 """
 
 from collections.abc import Callable

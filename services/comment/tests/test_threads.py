@@ -1,7 +1,7 @@
 """A model-based test: after each random comment, reply or deletion, the service's thread must equal a simple in-memory tree.
 
 A deleted comment stays in the thread as a placeholder while it has replies. An expected event is (type, comment id, comment
-count). `soak_after(1, ...)` leaves all seeds but the first to the soak tier.
+count).
 """
 
 import random

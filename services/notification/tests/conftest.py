@@ -107,6 +107,7 @@ class Board:
         self._comment("comment.created", self._made[comment_id].data)
 
     def decide(self, action: str, kind: str, subject_id: object, *, by: int = 9) -> None:
+        """Make a staff decision."""
         decision_id, time = self._time()
         fields = {"action": action, "kind": kind, "subject_id": str(subject_id), "staff_id": str(by), "reason": "광고"}
         event_type = "comment.decided" if kind == "comment" else "article.decided"
@@ -121,6 +122,7 @@ class Board:
         return response.json() if response.content else None
 
     def lines(self, user_id: int) -> list[dict[str, Any]]:
+        """Return the member's list, which has one line for each group of notifications."""
         return list(self.call_api(user_id, "get", "notifications", page_size=100)["items"])
 
     def summary(self, user_id: int) -> list[tuple[str, int, bool]]:
@@ -128,6 +130,7 @@ class Board:
         return [(line["kind"], line["count"], line["read"]) for line in self.lines(user_id)]
 
     def unseen(self, user_id: int) -> int:
+        """Return the number on the member's badge."""
         return int(self.call_api(user_id, "get", "notifications/count")["unseen"])
 
 

@@ -1,14 +1,10 @@
 """The notification REST API, and the badges (each member's count of unseen notifications) that are kept in Valkey.
 
-The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
-staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
-1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. A post's default title is "제목", and a comment's default text
-"댓글".
+A post's default title is "제목", and a comment's default text "댓글".
 
-A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
-is read), and `board.unseen` the number on the member's badge. A notification is "seen" once the member has opened the list, and
-"read" once they have followed it. `BadgeUpdater.run_once(member_ids)` is one round of the worker's thread that writes badges, and
-`changed_members.take(0)` returns the members whose badges are due.
+A notification is "seen" once the member has opened the list, and "read" once they have followed it.
+`BadgeUpdater.run_once(member_ids)` is one round of the worker's thread that writes badges, and `changed_members.take(0)` returns
+the members whose badges are due.
 """
 
 from typing import Any

@@ -1,13 +1,8 @@
 """Which members each event notifies, regardless of the events' order and of duplicates.
 
-The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
-staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
-1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.republished` copies events with new ids, as when a service
-sends its whole state again.
+`board.republished` copies events with new ids, as when a service sends its whole state again.
 
-A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
-is read), and `board.unseen` the number on the member's badge. A mention may have a Korean suffix (님, 야, 에게) after the name.
-"비밀" means "secret", and marks texts that must be erased.
+A mention may have a Korean suffix (님, 야, 에게) after the name. "비밀" means "secret", and marks texts that must be erased.
 """
 
 import random

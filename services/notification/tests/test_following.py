@@ -1,16 +1,9 @@
 """Notifications for followers, notices (posts announced to everybody) and reports; private boards; and the mail queue.
 
-The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
-staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
-1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.now` is the time of these events; it starts a day ago, so
-tests advance it to write after a follow.
+`board.now` is the time of the fixture's events; it starts a day ago, so tests advance it to write after a follow.
 
-A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
-is read), and `board.unseen` the number on the member's badge.
-
-The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
-and says which board each post is on. A notification for many members is first stored as a `Broadcast` row, which the fan-out
-turns into one row for each member. A "cause" is what a notification is about, such as `comment:17`.
+A notification for many members is first stored as a `Broadcast` row, which the fan-out turns into one row for each member. A
+"cause" is what a notification is about, such as `comment:17`.
 """
 
 import threading

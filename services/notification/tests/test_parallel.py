@@ -1,9 +1,6 @@
 """Two workers on PostgreSQL block each other only for related events, and the service's lag state covers all workers.
 
-The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
-staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
-1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.summary` returns a member's notifications as (kind, count, is
-read). `has_to_wait(first, second)` runs `second` while the transaction of `first` is open, and returns whether it was blocked.
+`has_to_wait(first, second)` runs `second` while the transaction of `first` is open, and returns whether it was blocked.
 """
 
 from typing import Any

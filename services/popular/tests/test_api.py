@@ -1,8 +1,6 @@
 """GET /v1/popular, which returns a day's highest-ranked articles, through Django's test client.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. A like scores three
-points. Days are those of Seoul, and today is 2026-03-03.
+A like scores three points. Days are those of Seoul, and today is 2026-03-03.
 """
 
 from datetime import date, datetime

@@ -1,9 +1,6 @@
 """When Valkey is full, the evictor removes the articles of days that are no longer shown, and keeps the others.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. BEGIN is
-its default time, and is today here. `feed.deliver` applies events to the projection (the service's copy of the articles in
-Valkey) without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. `ranked` returns the ids in
-an index.
+BEGIN is the default time of a `History`, and is today here. `ranked` returns the ids in an index.
 """
 
 from datetime import timedelta

@@ -5,7 +5,7 @@ due. Without a valid lease it raises Unavailable, except for staff. The article 
 in Valkey as "public <revision>" or "private <revision>".
 
 The fixture `reading` fakes that service: `site` is the audience of the whole site, `asked` lists the requests, and `set` changes
-the policy and its revision. `client` is a client of a real Valkey. The clock is fake.
+the policy and its revision. The clock is fake.
 """
 
 import threading

@@ -5,9 +5,7 @@ private. `says_public()` reads that announcement, and returns None if it is miss
 site. A process renews its lease after RENEW_SECONDS, and loses it after VALID_SECONDS. The service key is a secret with which
 services read everything from each other.
 
-The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
-and says which board each post is on. Setting `reading.site` changes the policy without notice. `feed.deliver` applies events to
-the projection (the service's copy of the articles in Valkey) without Kafka. `client` is a Valkey client.
+Setting `reading.site` changes the policy without notice.
 """
 
 import time

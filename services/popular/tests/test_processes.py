@@ -1,9 +1,6 @@
 """Tests of the web and worker processes as real subprocesses, started by manage.py.
 
-`ServiceProcess` runs `manage.py web` or `worker` with a log file, and `ready()` requests its readiness probe. A `History` builds
-the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish` sends events to a
-real broker. `store` is the service's data in Valkey: `ranked` returns the ids in a day's ranking, and `taken` the number of
-records consumed.
+`store` is the service's data in Valkey: `ranked` returns the ids in a day's ranking, and `taken` the number of records consumed.
 """
 
 import subprocess

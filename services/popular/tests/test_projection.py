@@ -3,8 +3,6 @@
 An article is ranked only on its day of creation, by the likes, comments and views of that day. `projection.change(...).places`
 maps each ranking to the article's score in it, where None removes the article.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. The
-Hypothesis strategy `histories` draws a random history, and `deliveries` its events with the topics interleaved and some repeated.
 `id_of(time)` is an id that encodes this creation time.
 """
 

@@ -1,11 +1,6 @@
 """`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
-sends events to a real broker, and `consuming` runs a part of the worker in a thread. `feed.deliver` applies events to the
-projection (the service's copy of the articles in Valkey) without Kafka. `store` is the projection's storage, and `client` a plain
-client of its Valkey. Keys begin with `<service>:<SHAPE>.<n>`, where SHAPE is the version of the data's format, and n grows with
-each rebuild. `contents` returns all keys and values under such a prefix. `wait_until_taken` waits until so many records are
-consumed.
+`wait_until_taken` waits until so many records are consumed.
 """
 
 from io import StringIO

@@ -1,8 +1,6 @@
 """After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
-sends events to a real broker, and `consuming` runs a part of the worker in a thread. `make_renewal()` is the part that rebuilds
-outdated data from the log. `store` is the projection's storage, and `client` a plain client of its Valkey.
+`make_renewal()` is the part that rebuilds outdated data from the log.
 """
 
 from datetime import date

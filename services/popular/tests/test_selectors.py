@@ -1,8 +1,7 @@
 """Reading a day's ten best articles from a real Valkey.
 
 An article is ranked only on its day of creation (in Seoul), with 3 points for each like of that day, 2 for a comment and 1 for a
-view. A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka.
+view.
 """
 
 from datetime import UTC, date, datetime, timedelta

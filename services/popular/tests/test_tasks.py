@@ -1,9 +1,6 @@
 """The periodic tasks: `compare` repairs Valkey from the article and comment services (the owners), and `prune` expires it.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners`
-fakes the article and comment services, and responds from the histories given to `owners.know`. A test that calls a history's
-method without delivering the event simulates a lost event.
+A test that calls a history's method without delivering the event simulates a lost event.
 
 LIVE is the prefix of the projection's keys, and `contents` returns all keys and values under it. An article's document has the
 parts `content`, `likes` and `comments`; the last two map a day to [version, count].

@@ -1,10 +1,7 @@
 """read-view's REST API through Django's test client: bodies, headers and errors.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its
-default text is "본문", its writer is user 5, and `joined(id, name)` is the event of a new account. `feed.deliver` applies events
-to the projection (the service's copy of the articles in Valkey) without Kafka. For what the projection lacks, read-view falls
-back to the article and comment services, and then reports the source "origin". The fixture `owners` fakes the article and comment
-services, and responds from the histories given to `owners.know`. `no_owner` makes them unreachable.
+For what the projection lacks, read-view falls back to the article and comment services, and then reports the source "origin".
+`no_owner` makes the article and comment services unreachable.
 """
 
 from pathlib import Path

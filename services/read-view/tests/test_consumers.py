@@ -1,11 +1,6 @@
 """Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`joined(id, name)` is the event of a new account. `feed.deliver` applies events to the projection (the service's copy of the
-articles in Valkey) without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. Keys begin with
-`<service>:<SHAPE>.<n>`, where SHAPE is the version of the data's format, and n grows with each rebuild. `contents` returns all
-keys and values under such a prefix. The Hypothesis strategy `histories` draws a random history, and `deliveries` its events with
-the topics interleaved and some repeated.
+`joined(id, name)` is the event of a new account.
 """
 
 import pytest

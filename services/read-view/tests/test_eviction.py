@@ -1,10 +1,6 @@
 """When a real Valkey is full, old articles are evicted, and readers get the same responses through the fallback.
 
-The fallback is the article and comment services. The fixture `owners` fakes the article and comment services, and responds from
-the histories given to `owners.know`. A `History` builds the events of one article: each method, such as `create` or `like`,
-records an event and returns it. `feed.deliver` applies events to the projection (the service's copy of the articles in Valkey)
-without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. `publish` sends events to a real
-broker, and `consuming` runs a part of the worker in a thread. `ranked` returns the ids in an index.
+The fallback is the article and comment services. `ranked` returns the ids in an index.
 
 The evictor removes the least recently active articles, but keeps pinned ones and the KEPT_MIN most active. `tasks.compare` is the
 periodic comparison of the projection with the two services.

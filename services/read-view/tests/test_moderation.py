@@ -3,11 +3,7 @@
 The fallback ("origin") asks the article service directly, and `at_least=<version>` forces it if the stored version is older. The
 comparison is a periodic task that repairs the projection from that service.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `pin` and
-`lock` toggle, and `update` also restores a hidden article. `feed.deliver` applies events to the projection (the service's copy of
-the articles in Valkey) without Kafka. The fixture `owners` fakes the article and comment services, and responds from the
-histories given to `owners.know`. The Hypothesis strategy `histories` draws a random history, and `deliveries` its events with the
-topics interleaved and some repeated.
+A `History`'s `pin` and `lock` toggle, and `update` also restores a hidden article.
 """
 
 from typing import Any

@@ -1,13 +1,11 @@
 """The client of the article and comment services (the owners), against HTTP fakes: timeouts, circuit breakers and coalescing.
 
 read-view uses this client for articles that its projection (its copy in Valkey, the fixture `store`) lacks, and stores the
-responses there. A `History` builds the events of one article: each method, such as `create` or `like`, records an event and
-returns it. `feed.deliver` applies events to the projection.
+responses there.
 
-The fixture `owners` fakes the article and comment services, and responds from the histories given to `owners.know`. It calls
-`owners.before` before it reads a response's data, and `owners.after` before it sends that, so tests can block or overtake a
-request. `owners.paths` lists the requests. At most WAITING_MAX callers may wait at once; the semaphore `_slots` counts the free
-places.
+The fixture `owners` calls `owners.before` before it reads a response's data, and `owners.after` before it sends that, so tests
+can block or overtake a request. `owners.paths` lists the requests. At most WAITING_MAX callers may wait at once; the semaphore
+`_slots` counts the free places.
 """
 
 import threading

@@ -1,10 +1,7 @@
 """Posts on private boards are left out of read-view's responses, even before the event of a move has arrived.
 
-The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
-and says which board each post is on. It takes effect at once, while the projection (read-view's copy in Valkey) changes only by
-the events given to `feed.deliver`. A `History` builds the events of one article: each method, such as `create` or `like`, records
-an event and returns it. `Client()` is a guest, and `client_of(id)` a member. The service key is a secret with which services read
-from each other.
+`reading.set` takes effect at once, while the projection (read-view's copy in Valkey) changes only by the events given to
+`feed.deliver`. The service key is a secret with which services read from each other.
 """
 
 from typing import Any

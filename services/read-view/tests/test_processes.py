@@ -1,8 +1,5 @@
 """Tests of the web and worker processes as real subprocesses, started by manage.py.
 
-`ServiceProcess` runs `manage.py web` or `worker` with a log file, and `ready()` requests its readiness probe. A `History` builds
-the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish` sends events to a
-real broker, and `feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka.
 `owners` fakes the article and comment services, which read-view asks for articles that it lacks.
 """
 

@@ -3,9 +3,7 @@
 A document is an article's stored state, and `summary` its item in a list. `projection.change(...).places` maps each sorted index
 to the article's score in it, where None removes the article.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its text
-is always "본문", and its writer user 5. `joined` and `left` are the events of a new and a deleted account. The Hypothesis
-strategy `histories` draws a random history, and `deliveries` its events with the topics interleaved and some repeated.
+`joined` and `left` are the events of a new and a deleted account.
 """
 
 import random

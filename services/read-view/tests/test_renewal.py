@@ -1,9 +1,7 @@
 """After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
-sends events to a real broker, and `consuming` runs a part of the worker in a thread. `make_renewal()` is the part that rebuilds
-outdated data from the log. `store` is the projection's storage, and `client` a plain client of its Valkey. `no_owner` makes the
-article service, which is the fallback, unreachable.
+`make_renewal()` is the part that rebuilds outdated data from the log. `no_owner` makes the article service, which is the
+fallback, unreachable.
 
 The old keys begin with `read_view:1`, and the new ones with `read_view:<SHAPE>.<n>`, where SHAPE is the format's version and n
 grows with each rebuild. The Korean texts are "본문" (body), "첫 글" (first post) and "고친 글" (edited post).

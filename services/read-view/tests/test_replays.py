@@ -1,9 +1,6 @@
 """`POST /v1/replays` lets staff apply an event again that has become a dead letter, here because of a corrupt document.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
-sends events to a real broker, and `consuming` runs a part of the worker in a thread. `store` is read-view's data in Valkey,
-`client` a plain client of that Valkey, and `taken(store)` the number of records consumed. `client_of` returns a logged-in HTTP
-client.
+`store` is read-view's data in Valkey, `client` a plain client of that Valkey, and `taken(store)` the number of records consumed.
 """
 
 import pytest

@@ -1,9 +1,7 @@
 """Republished events (the services' current state, sent to Kafka again) change only what differs from the projection.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. A live update is a
-message to open pages, on the Valkey channel `read_view:news`. `projection.written`, `commented` and `comments_counted` are pure
-event handlers: each takes an article's stored document and returns the new one.
+A live update is a message to open pages, on the Valkey channel `read_view:news`. `projection.written`, `commented` and
+`comments_counted` are pure event handlers: each takes an article's stored document and returns the new one.
 """
 
 from dataclasses import replace

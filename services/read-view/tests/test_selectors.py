@@ -1,10 +1,6 @@
 """Reads use the projection in Valkey, and fall back to the article and comment services (the owners) for what it lacks.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its text
-is always "본문", and its writer user 5; `joined(id, name)` is the event of a new account. `feed.deliver` applies events to the
-projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners` fakes the article and comment
-services, and responds from the histories given to `owners.know`. `owners.after` is called just before a response is sent, and
-`no_owner` makes those services unreachable.
+`owners.after` is called just before a response is sent, and `no_owner` makes those services unreachable.
 
 A result's `provenance.source` is "projection", or "origin" for the fallback. `at_least` asks for a minimum version of an article.
 `Page(size, number, behind)` selects a page, where `behind` is a parsed cursor: `Position(article id, sort, score)`.

@@ -1,9 +1,6 @@
 """The periodic tasks. `compare` reconciles Valkey with the article and comment services, and `prune` drops old texts.
 
-A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
-`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners`
-fakes the article and comment services, and responds from the histories given to `owners.know`. `owners.before` and `owners.after`
-are called around each response.
+`owners.before` and `owners.after` are called around each response.
 
 LIVE is the prefix of the projection's keys, and `contents` returns all keys and values under it. An article's document has parts
 (`content`, `likes`, ...), and the report's `repaired` counts wrong parts and index entries. `left_to_events` counts the

@@ -1,14 +1,9 @@
 """GET /v1/search: filters, sort orders, paging, a lagging index, and Korean particles.
 
-The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids. `post` builds a (history, creation event) pair without indexing it, and `saying` copies an event
-with other data. A post's first comment has the id "1001" and the text "댓글" ("comment"). Posts are by user 5, and comments by
-user 9. Other Korean words, such as "서울" (Seoul), are arbitrary search terms.
+Posts are by user 5, and comments by user 9. Other Korean words, such as "서울" (Seoul), are arbitrary search terms.
 
 Matches are ranked and counted in blocks of `ranking.BLOCK`. The index's clock stands still at NOW_MS, so a test makes the index
-lag by advancing it. `Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`.
-`Progress` is a consumer's (offset, end offset, has caught up).
+lag by advancing it. `Progress` is a consumer's (offset, end offset, has caught up).
 """
 
 from datetime import timedelta

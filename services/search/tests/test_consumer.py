@@ -1,13 +1,9 @@
 """The search worker's consumer against a real broker: first start, rebuilds, dead letters, and a replaced or truncated log.
 
-The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids. `post` builds a (history, creation event) pair, and `publish` sends events to the broker. A post's
-first comment has the id "1001" and the text "댓글" ("comment"). "서울" (Seoul) and "부산" (Busan) are search terms.
+`post` builds a (history, creation event) pair, and `publish` sends events to the broker. "서울" (Seoul) and "부산" (Busan) are
+search terms.
 
-`Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`. SHAPE is the version
-of the index's format, and NEXT the tables that a rebuild fills. `either_database` runs a test on SQLite, and in the soak tier on
-PostgreSQL too.
+SHAPE is the version of the index's format, and NEXT the tables that a rebuild fills.
 """
 
 import io

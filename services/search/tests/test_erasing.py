@@ -1,10 +1,4 @@
-"""After a purge, no database file contains a word that was deleted or edited away. A backup never contains indexed text.
-
-A purge is the command that erases deleted data from all files. The fixture `index` is an empty search index. `index.write(title,
-content)` indexes a new post and returns its `History`, whose methods (`comment`, `hide`, ...) build further events, and
-`index.take` applies events. `index.ask` returns a search's response, and `index.found` only its ids. `post` builds a (history,
-creation event) pair without indexing it, and `saying` copies an event with other data.
-"""
+"""After a purge, no database file contains a word that was deleted or edited away. A backup never contains indexed text."""
 
 import io
 import os

@@ -1,9 +1,6 @@
 """Every text that `board_events.fields` declares for a post or a comment is found, until it is deleted.
 
-A "text" is a field that the writer types, such as the title. The fixture `index` is an empty search index. `index.write(title,
-content)` indexes a new post and returns its `History`, whose methods (`comment`, `hide`, ...) build further events, and
-`index.take` applies events. `index.ask` returns a search's response, and `index.found` only its ids. `post` builds a (history,
-creation event) pair without indexing it, and `saying` copies an event with other data. `marked` returns the highlighted words.
+A "text" is a field that the writer types, such as the title. `marked` returns the highlighted words.
 """
 
 import pytest

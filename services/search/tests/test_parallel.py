@@ -1,8 +1,7 @@
 """Two workers that index events on PostgreSQL block each other only when their events conflict.
 
 `has_to_wait(first, second)` runs `second` while the transaction of `first` is open, and returns whether it was blocked.
-`index.indexing.apply_all(offsets, events)` indexes events, and `start_over` empties the index. `post` builds a (history, creation
-event) pair without indexing it, and `saying` copies an event with other data.
+`index.indexing.apply_all(offsets, events)` indexes events, and `start_over` empties the index.
 """
 
 import pytest

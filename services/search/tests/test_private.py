@@ -1,10 +1,6 @@
 """Neither search results nor counts reveal anything about texts on boards that the reader may not read.
 
-The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids. "댓글" ("comment") is the text of every comment. The fixture `reading` fakes the reading policy:
-`reading.set` gives the site or boards an audience (everybody, members or staff), and says which board each post is on.
-`index.ask` searches as a guest, and `client_of(7)` is a member.
+"댓글" ("comment") is the text of every comment. `index.ask` searches as a guest, and `client_of(7)` is a member.
 """
 
 import pytest

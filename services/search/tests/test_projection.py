@@ -1,11 +1,7 @@
 """What a search finds after each kind of event, in any order.
 
-The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids. `post` builds a (history, creation event) pair without indexing it, and `saying` copies an event
-with other data. A post's first comment has the id "1001" and the text "댓글" ("comment"). `edit_comment` changes that to "고친
-댓글", and `uncomment` deletes a comment. Other Korean words are arbitrary search terms. Posts are by user 5, and comments by user
-9. `Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`.
+`edit_comment` changes that to "고친 댓글", and `uncomment` deletes a comment. Other Korean words are arbitrary search terms.
+Posts are by user 5, and comments by user 9.
 """
 
 from dataclasses import replace

@@ -1,9 +1,6 @@
 """A phrase search checks a bounded number of texts, reports when it stops early, and loses no match across pages.
 
-A candidate is a text that has all words of the phrase in any order, and one request checks at most CANDIDATES_MAX of them. The
-fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids. `post` builds a (history, creation event) pair.
+A candidate is a text that has all words of the phrase in any order, and one request checks at most CANDIDATES_MAX of them.
 
 `LIVE.engine` is the database's full-text index, which stores terms under a number that grows with time. `Match(phrases, excluded
 phrases, lowest, highest)` queries a range of these numbers.

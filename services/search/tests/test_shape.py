@@ -2,10 +2,6 @@
 
 `store.adopt()` is the check that the worker makes at its start: it empties an index of an older shape, so that the consumer fills
 it again. `store.skip(Step(topic, partition, 0, 7))` sets a stored offset to 7; an emptied index has 0 again.
-
-The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
-methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
-and `index.found` only its ids.
 """
 
 from importlib import import_module

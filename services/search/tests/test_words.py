@@ -1,7 +1,6 @@
 """Which queries match which texts (Korean spacing, stems, numbers, symbols, Markdown), and what the excerpts highlight.
 
-`index.write(title, content)` indexes a post. `index.ask` returns a search's response, `index.found` only its ids, and `marked`
-the highlighted parts of a title or an excerpt.
+`marked` returns the highlighted parts of a title or an excerpt.
 
 Korean attaches particles (에서, 을, 는, 이) to nouns, and people space compound words as they like. So a query matches inside a
 longer word, and across a space only from the beginning of a word. "서울" is Seoul and "부산" Busan; "가" and "나" are filler.

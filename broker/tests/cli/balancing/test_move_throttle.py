@@ -5,9 +5,6 @@ entries with a zero before the broker id ("0:01"). Beside each rate they store a
 rate. `rate_changes(settings, rate)` returns the changes that set a rate, or with None restore the previous one. `list_changes`
 removes the commands' own entries for partitions that are no longer `moving`, and adds the `needed` ones. In a change, the value
 None deletes the setting.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `make_topic(partitions=1)` creates a topic and returns its
-name.
 """
 
 import pytest

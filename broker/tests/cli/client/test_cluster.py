@@ -1,9 +1,6 @@
 """Tests how the commands' `Cluster` client finds brokers, leaders and coordinators, against a real broker.
 
-The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
-`bootstrap` is the broker's address. `controller_address` is the address of its controller listener. `make_topic(partitions=1)`
-creates a topic and returns its name. `fresh(prefix)` returns an unused name. `free_address()` is an address where nothing
-listens. `cluster.any()` returns a connection to any broker that responds, and `"tests"` is the client id.
+`cluster.any()` returns a connection to any broker that responds, and `"tests"` is the client id.
 """
 
 import socket

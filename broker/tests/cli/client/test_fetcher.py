@@ -1,9 +1,7 @@
 """Tests the console consumer's `Fetcher`: positions, offset resets, skipped batches and unavailable leaders.
 
 `assign({(topic, partition): offset})` sets the positions, the next offsets to read; None leaves that to auto.offset.reset. `poll`
-fetches once and yields the records. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a
-`tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to
-that broker. `make_topic(partitions=1)` creates a topic and returns its name.
+fetches once and yields the records.
 """
 
 from collections.abc import Callable, Iterator

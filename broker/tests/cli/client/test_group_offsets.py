@@ -1,8 +1,4 @@
-"""Tests committing and reading a group's offsets, and the retries at its coordinator, against a real broker.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
-`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
-"""
+"""Tests committing and reading a group's offsets, and the retries at its coordinator, against a real broker."""
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster

@@ -1,10 +1,4 @@
-"""Tests listing and describing groups, and `tinykraft groups`, against a real broker.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `cluster` is the
-commands' client, connected to that broker. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and
-returns its name. `fresh(prefix)` returns an unused name.
-"""
+"""Tests listing and describing groups, and `tinykraft groups`, against a real broker."""
 
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace

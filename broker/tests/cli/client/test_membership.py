@@ -1,9 +1,7 @@
 """Tests the console consumer's classic group `Member` against a real broker: joining, rebalancing, committing, leaving.
 
 `member.join(topics)` blocks until the rebalance ends, and returns the assigned partitions. `beat()` sends a heartbeat if one is
-due, and raises `Rejoin` if the member must join again. `leads` says whether it is the group's leader. The fixtures from
-`cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker. `bootstrap` is the
-broker's address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+due, and raises `Rejoin` if the member must join again. `leads` says whether it is the group's leader.
 """
 
 import threading

@@ -1,9 +1,4 @@
-"""Tests looking up offsets by timestamp against a real broker, and grouping partitions by leader.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to that broker. `make_topic(partitions=1)`
-creates a topic and returns its name.
-"""
+"""Tests looking up offsets by timestamp against a real broker, and grouping partitions by leader."""
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster

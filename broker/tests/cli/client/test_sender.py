@@ -1,8 +1,6 @@
 """Tests the console producer's `Sender`: batching, sequence numbers, retries, and reports of undelivered records.
 
 `append(key, value)` adds a record to an open batch, and `flush()` sends all open batches. `failed` counts undelivered records.
-The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
-`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
 """
 
 from collections import deque

@@ -1,10 +1,7 @@
 """Tests the console consumer's record sources against a real broker: commits, rebalances and metadata changes.
 
 A source is `OnePartition`, which reads without a group, or `GroupSubscription`, which reads as a group member. Its `poll(ms)`
-yields records. The protocol "consumer" is that of KIP-848. The fixtures from `cli/conftest.py` share one real broker, node 1.
-`run(...)` runs a `tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands'
-client, connected to that broker. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its
-name. `fresh(prefix)` returns an unused name.
+yields records. The protocol "consumer" is that of KIP-848.
 """
 
 import time

@@ -1,10 +1,4 @@
-"""Tests `tinykraft transactions`, and the console consumer's isolation levels, against a real broker.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
-address. `cluster` is the commands' client, connected to that broker. `make_topic(partitions=1)` creates a topic and returns its
-name. `fresh(prefix)` returns an unused name.
-"""
+"""Tests `tinykraft transactions`, and the console consumer's isolation levels, against a real broker."""
 
 import time
 

@@ -34,7 +34,10 @@ CLIENT = Client("test", "/127.0.0.1")
 
 
 class Scene:
-    """The group is "g"; the topics are "t" with four partitions and "u" with two. Assignments are not delayed."""
+    """The group is "g"; the topics are "t" with four partitions and "u" with two. Assignments are not delayed.
+
+    The coordinator runs on an in-memory log and a simulated clock. Setting `log.refuse` fails the next write with that error.
+    """
 
     def __init__(self, **settings: str) -> None:
         self.clock, self.log, self.image = SimulatedClock(), MemoryLog(), MetadataImage()
@@ -95,10 +98,12 @@ class Scene:
         return responses
 
     def beat(self, member_id: str, epoch: int, owned: set[int] | None = None, **fields: Any) -> Any:
+        """Send a ConsumerGroupHeartbeat, and return the response. Epoch -1 leaves the group."""
         (response,) = self.send(member_id, epoch, owned, **fields)
         return response
 
     def join(self, member_id: str, **fields: Any) -> Any:
+        """Send a member's first heartbeat, and return the response. The first member of a new group gets epoch 2."""
         return self.beat(member_id, 0, set(), **{"rebalance_timeout_ms": REBALANCE_MS, "subscribed_topic_names": ["t"]} | fields)
 
     def pair(self, **fields_of_a: Any) -> tuple[set[int], set[int]]:
@@ -119,9 +124,11 @@ class Scene:
 
 
 def partitions(response: Any, topic_id: UUID = T) -> set[int]:
+    """Return the assigned partitions of "t"."""
     assert response.assignment is not None, f"no assignment in {response}"
     return {index for topic in response.assignment.topic_partitions if topic.topic_id == topic_id for index in topic.partitions}
 
 
 def error(response: Any) -> str:
+    """Return the name of the response's error."""
     return ErrorCode(response.error_code).name

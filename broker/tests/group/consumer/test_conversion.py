@@ -3,14 +3,6 @@
 They cover what cannot be compared with Apache Kafka: records, timers, policies, failovers and groups in mid-rebalance. What
 clients normally see is in tests/conformance/test_conversion_raw.py.
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
-return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
-assigned partitions of "t", and `error(response)` the error's name. `pair()` lets "a" and "b" become stable in epoch 3, and
-returns the partitions of each. `load()` reloads the coordinator from its log, as after a failover. `topic(name, id, partitions)`
-creates, resizes or, with 0, deletes a topic. During `outage()` every write fails. Setting `log.refuse` fails the next write with
-that error.
-
 `written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 2 = classic group, 3 = group
 epoch, 4 = obsolete topic metadata, 5 = member, 6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's
 current assignment.

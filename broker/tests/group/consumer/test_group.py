@@ -1,12 +1,7 @@
 """Tests of a consumer group (KIP-848): loading it from its records, its offsets, and listing and deleting it.
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
-return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
-assigned partitions of "t", and `error(response)` the error's name. `pair()` lets "a" and "b" become stable in epoch 3, and
-returns the partitions of each. `load()` reloads the coordinator from its log, as after a failover. `commit(member, epoch,
-partition)` commits an offset and returns the error's name. A commit with a `Producer` is transactional, and one with the member
-"" and epoch -1 comes from outside the group.
+`commit(member, epoch, partition)` commits an offset and returns the error's name. A commit with a `Producer` is transactional,
+and one with the member "" and epoch -1 comes from outside the group.
 
 `written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 1 = offset commit, 2 =
 classic group, 3 = group epoch, 4 = obsolete topic metadata, 5 = member, 6 = target assignment epoch, 7 = a member's target

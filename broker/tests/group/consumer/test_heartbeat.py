@@ -2,13 +2,7 @@
 
 A member's target is what it should own. A response has an assignment only if it changed, or if the request had all fields.
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
-return the response. Epoch -1 leaves the group, and -2 is the temporary leave of a static member. The first member of a new group
-gets epoch 2. `partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name. `pair()`
-lets "a" and "b" become stable in epoch 3, and returns the partitions of each. `load()` reloads the coordinator from its log, as
-after a failover. `topic(name, id, partitions)` creates, resizes or, with 0, deletes a topic. During `outage()` every write fails.
-Setting `log.refuse` fails the next write with that error. `log.hold` delays commits until `log.release()`.
+Epoch -1 leaves the group, and -2 is the temporary leave of a static member. `log.hold` delays commits until `log.release()`.
 
 `written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
 7 = a member's target assignment, 8 = a member's current assignment.

@@ -3,8 +3,8 @@
 `RECORDS` are the bytes that Kafka 4.3.1 wrote when member "a" joined the new group "cg205b", which subscribes to a topic of the
 same name with two partitions.
 
-`Scene` is a group coordinator on an in-memory log. `topic(name, id, partitions)` creates a topic, `log.add` appends a batch,
-`load()` reloads the coordinator from the log, and `written(n)` describes the batches after the first n.
+`topic(name, id, partitions)` creates a topic, `log.add` appends a batch, `load()` reloads the coordinator from the log, and
+`written(n)` describes the batches after the first n.
 """
 
 from typing import Any

@@ -3,12 +3,6 @@
 To resolve a regex is to match it against all topic names. That happens at most once per `MIN_INTERVAL_MS` (a second). A member
 that waits for the result is told the short heartbeat interval `WAITING_INTERVAL_MS`.
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
-return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
-assigned partitions of "t". `load()` reloads the coordinator from its log, as after a failover. `topic(name, id, partitions)`
-creates, resizes or, with 0, deletes a topic. During `outage()` every write fails.
-
 `written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
 6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's current assignment, 16 = resolved regex.
 """

@@ -1,12 +1,7 @@
 """Tests of the validation of ConsumerGroupHeartbeat, and edge cases of member epochs. Messages match Apache Kafka's.
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
-return the response. Epoch -1 leaves the group, and -2 is the temporary leave of a static member. The first member of a new group
-gets epoch 2. `partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name. `pair()`
-lets "a" and "b" become stable in epoch 3, and returns the partitions of each. `load()` reloads the coordinator from its log, as
-after a failover. `commit(member, epoch, partition)` commits an offset and returns the error's name. Setting `log.refuse` fails
-the next write with that error.
+Epoch -1 leaves the group, and -2 is the temporary leave of a static member. `commit(member, epoch, partition)` commits an offset
+and returns the error's name.
 
 `written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
 6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's current assignment.

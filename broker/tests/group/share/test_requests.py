@@ -3,9 +3,7 @@
 A share group (KIP-932) consumes like a queue. The persister stores a state for each of its partitions, and a partition is
 assigned only after that state is initialized. `scene.group.partitions` is (initializing, initialized, topics being deleted).
 
-`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
-partitions and "u" (id `U`) has two. `beat(member, epoch)` sends a heartbeat and returns the response; epoch -1 leaves the group.
-`partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name.
+`beat(member, epoch)` sends a heartbeat and returns the response; epoch -1 leaves the group.
 """
 
 from typing import Any

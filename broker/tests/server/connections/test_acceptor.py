@@ -1,10 +1,6 @@
 """Tests the acceptor of a broker without sockets: binding listeners, and rate-limiting the log of closed connections.
 
 The acceptor owns the listeners and connections. Its periodic check (a "sweep") logs how many closings it has left out.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the
-broker.
 """
 
 import logging

@@ -1,12 +1,6 @@
 """Tests a broker's client connection: framing, the order of responses, timeouts, malformed requests, closing and metrics.
 
 `Client` feeds bytes into a `Connection` without a socket, and time is simulated.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
-clock and disk. It is also the controller, and the only voter of its quorum. The node's `until` runs the clock until a condition
-holds. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects, `correlation_ids`
-lists the responses so far, `transport.reading` says whether the broker still reads from it, and `transport.aborted` says whether
-the broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its length prefix.
 """
 
 import gc

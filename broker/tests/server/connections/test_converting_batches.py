@@ -3,9 +3,6 @@
 `batch(*values)` builds a record batch, and `node.produce_batch` sends one and returns the partition's response. `producer`
 returns a client that has sent a batch without waiting: its `correlation_ids` lists the responses so far, and `answers` waits for
 them.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `send` does not wait
-but collects the response in `answers`, and `until` runs the clock until a condition holds.
 """
 
 import random

@@ -5,12 +5,6 @@ Such requests (Produce to a compacted topic, ListOffsets by time) run in steps i
 At most `DECODING_REQUESTS_MAX` run at once. `acceptor.budget` accounts for the memory of requests in progress. `batch(*values)`
 builds a record batch with the timestamps 1000, 1001, and so on. `list_offsets(*timestamps)` builds a request for the partitions
 0, 1, ... of t, and `found` returns the (timestamp, offset, leader epoch) of one lookup.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
-clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not wait but collects the response in
-`answers`, and `until` runs the clock until a condition holds. A `Client` is one connection to the broker. Its `feed` passes raw
-bytes to the broker, `go` disconnects, `correlation_ids` lists the responses so far, and `transport.aborted` says whether the
-broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its length prefix.
 """
 
 from typing import Any

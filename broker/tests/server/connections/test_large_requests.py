@@ -5,12 +5,6 @@
 A frame (a request after its 4-byte length) reserves memory as its bytes arrive, beginning with at most `FRAME_ROOM_BYTES`. Frames
 up to `SMALL_FRAME_BYTES` need no reservation to be read. One request at a time may exceed the budget, so that incomplete requests
 cannot deadlock.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
-clock and disk. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects,
-`correlation_ids` lists the responses so far, `transport.reading` says whether the broker still reads from it, and
-`transport.aborted` says whether the broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its
-length prefix.
 """
 
 import pytest

@@ -1,12 +1,6 @@
 """Tests that large requests, and many small ones, are spread over several event loop turns so that they block nobody.
 
 A turn is one iteration of the event loop. The imported `*_PER_TURN` and `*_PER_STEP_*` constants limit the work in one.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `send` does not wait
-but collects the response in `answers`, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a topic,
-and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. A
-`Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, and `correlation_ids` lists the responses so
-far. `frame(request, version, correlation_id)` encodes a request with its length prefix.
 """
 
 import pytest

@@ -14,6 +14,7 @@ FEATURES = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items()}
 
 
 def registration(node: Node, broker_id: int, **changes: Any) -> BrokerRegistrationRequest:
+    """Build a valid registration request."""
     fields: dict[str, Any] = {
         "broker_id": broker_id,
         "cluster_id": node.services.cluster_id,

@@ -46,7 +46,7 @@ def sync(node: Node, joined: Any, *, version: int = 5, group: str = "g", assignm
 
 
 def stable(node: Node, group: str = "g") -> Any:
-    """Create a stable group with one member, and return its join response."""
+    """Make g a stable group of one member, subscribed to the topic t, and return its JoinGroup response."""
     joined = join(node, group=group)
     assert sync(node, joined, group=group).error_code == 0
     return joined

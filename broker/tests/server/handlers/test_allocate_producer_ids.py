@@ -1,11 +1,4 @@
-"""Tests the AllocateProducerIds handler, which gives blocks of producer ids to registered brokers.
-
-The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
-disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's
-response, `send` does not wait but collects the response in `answers`, `until` runs the clock until a condition holds, and
-`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. `enter`
-registers and unfences another broker and returns its broker epoch.
-"""
+"""Tests the AllocateProducerIds handler, which gives blocks of producer ids to registered brokers."""
 
 from typing import Any
 

@@ -1,9 +1,4 @@
-"""Tests the AlterConfigs handler, whose settings replace all earlier ones of a resource.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists
-the names of the results' error codes.
-"""
+"""Tests the AlterConfigs handler, whose settings replace all earlier ones of a resource."""
 
 import pytest
 from tinykraft.controller.manager import is_undecided, refuse

@@ -1,10 +1,4 @@
-"""Tests the AlterPartition handler, with which a partition's leader changes the in-sync replicas (ISR).
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, and
-`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. `enter`
-registers and unfences another broker and returns its broker epoch.
-"""
+"""Tests the AlterPartition handler, with which a partition's leader changes the in-sync replicas (ISR)."""
 
 from typing import Any
 

@@ -1,8 +1,4 @@
-"""Tests that the AlterReplicaLogDirs handler accepts only the broker's single log directory.
-
-The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
-disk. Its `ask(request, version)` returns the handler's response.
-"""
+"""Tests that the AlterReplicaLogDirs handler accepts only the broker's single log directory."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,9 +1,4 @@
-"""Tests the ApiVersions handler: the advertised APIs and features, and invalid versions and client names.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, and
-`services.metadata.image` is the current cluster metadata.
-"""
+"""Tests the ApiVersions handler: the advertised APIs and features, and invalid versions and client names."""
 
 import pytest
 from tinykraft.server.api_table import BROKER, CONTROLLER, served_on

@@ -1,9 +1,4 @@
-"""Tests the AssignReplicasToDirs handler, with which a broker reports its log directories to the controller.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response. `codes(results)`
-lists the names of the results' error codes. `enter` registers and unfences another broker and returns its broker epoch.
-"""
+"""Tests the AssignReplicasToDirs handler, with which a broker reports its log directories to the controller."""
 
 from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest
 

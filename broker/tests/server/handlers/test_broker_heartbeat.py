@@ -1,11 +1,4 @@
-"""Tests the BrokerHeartbeat handler: fencing, unfencing and shutting down a broker, and rejecting unknown ones.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `send` does not wait but collects the response in `answers`, and
-`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes.
-`register` registers another (fake) broker and returns its broker epoch, `enter` registers and unfences another broker and returns
-its broker epoch, and `heartbeat` sends a caught-up broker's heartbeat.
-"""
+"""Tests the BrokerHeartbeat handler: fencing, unfencing and shutting down a broker, and rejecting unknown ones."""
 
 from typing import Any
 

@@ -1,12 +1,4 @@
-"""Tests the BrokerRegistration handler: which registrations the controller stores, and which it rejects.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `services.metadata.image` is the
-current cluster metadata. `codes(results)` lists the names of the results' error codes. `register` registers another (fake) broker
-and returns its broker epoch, `enter` registers and unfences another broker and returns its broker epoch, and `registration`
-builds a valid request.
-"""
+"""Tests the BrokerRegistration handler: which registrations the controller stores, and which it rejects."""
 
 from typing import Any
 

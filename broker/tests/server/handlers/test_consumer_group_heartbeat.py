@@ -1,10 +1,4 @@
-"""Tests the ConsumerGroupHeartbeat and ConsumerGroupDescribe handlers (KIP-848): versions, validation and permissions.
-
-A `Node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request, version)`
-returns the handler's response, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a topic, and
-`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. The
-fixture `ready` is such a broker that already has `__consumer_offsets`, and so coordinates every group.
-"""
+"""Tests the ConsumerGroupHeartbeat and ConsumerGroupDescribe handlers (KIP-848): versions, validation and permissions."""
 
 from typing import Any
 from unittest.mock import Mock

@@ -1,10 +1,4 @@
-"""Tests the ControllerRegistration handler, which stores a controller's endpoints and features in the metadata log.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, and `until` runs the clock until a condition holds. `codes(results)` lists the names
-of the results' error codes.
-"""
+"""Tests the ControllerRegistration handler, which stores a controller's endpoints and features in the metadata log."""
 
 from typing import Any
 

@@ -1,9 +1,4 @@
-"""Tests the CreatePartitions handler on a broker without sockets.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `produce` appends one batch and returns its offset. `codes(results)` lists the names
-of the results' error codes.
-"""
+"""Tests the CreatePartitions handler on a broker without sockets."""
 
 import pytest
 from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic

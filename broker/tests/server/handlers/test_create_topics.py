@@ -1,10 +1,4 @@
-"""Tests the CreateTopics handler on a broker without sockets. The controller's tests cover the validation of topics.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `services.metadata.image` is the
-current cluster metadata. `codes(results)` lists the names of the results' error codes.
-"""
+"""Tests the CreateTopics handler on a broker without sockets. The controller's tests cover the validation of topics."""
 
 import pytest
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest

@@ -1,8 +1,4 @@
-"""Tests the DeleteRecords handler, which advances the log start offset of partitions.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `produce` appends one batch and returns its offset.
-"""
+"""Tests the DeleteRecords handler, which advances the log start offset of partitions."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,9 +1,4 @@
-"""Tests the DeleteTopics handler on a broker without sockets, with topics named by name and by id.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists
-the names of the results' error codes.
-"""
+"""Tests the DeleteTopics handler on a broker without sockets, with topics named by name and by id."""
 
 import pytest
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState

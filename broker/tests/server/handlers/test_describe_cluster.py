@@ -1,9 +1,4 @@
-"""Tests the DescribeCluster handler, which lists brokers on a broker listener and controllers on a controller listener.
-
-The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
-clock and disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the
-handler's response, and `services.metadata.image` is the current cluster metadata.
-"""
+"""Tests the DescribeCluster handler, which lists brokers on a broker listener and controllers on a controller listener."""
 
 import uuid
 from dataclasses import replace

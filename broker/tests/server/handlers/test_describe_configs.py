@@ -1,8 +1,4 @@
-"""Tests the DescribeConfigs handler: the values of topic and broker settings, their sources and their synonyms.
-
-The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
-disk. Its `ask(request, version)` returns the handler's response.
-"""
+"""Tests the DescribeConfigs handler: the values of topic and broker settings, their sources and their synonyms."""
 
 from typing import Any
 

@@ -1,8 +1,4 @@
-"""Tests the DescribeLogDirs handler, which reports the size of each partition and the free disk space.
-
-The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
-disk. Its `ask(request, version)` returns the handler's response, and `topic(name, partitions)` creates a topic.
-"""
+"""Tests the DescribeLogDirs handler, which reports the size of each partition and the free disk space."""
 
 from typing import Any
 

@@ -1,9 +1,4 @@
-"""Tests the DescribeProducers handler, which lists the idempotent producers of each partition.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of the
-results' error codes.
-"""
+"""Tests the DescribeProducers handler, which lists the idempotent producers of each partition."""
 
 from tinykraft.server.handlers.describe_producers import REPEATED_PRODUCERS_MAX
 from tinykraft_wire.protocol.messages.describe_producers import ActiveProducer, DescribeProducersRequest, TopicRequest

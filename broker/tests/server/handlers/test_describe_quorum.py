@@ -1,9 +1,4 @@
-"""Tests the DescribeQuorum handler, which reports the leader of the metadata quorum and the progress of its voters.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response. `codes(results)`
-lists the names of the results' error codes.
-"""
+"""Tests the DescribeQuorum handler, which reports the leader of the metadata quorum and the progress of its voters."""
 
 import pytest
 from tinykraft_wire.protocol.messages.describe_quorum import DescribeQuorumRequest, PartitionData, TopicData

@@ -1,9 +1,4 @@
-"""Tests the DescribeTopicPartitions handler and its pagination with a cursor.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
-clock and disk. Its `ask(request, version)` returns the handler's response, and `topic(name, partitions)` creates a topic.
-`codes(results)` lists the names of the results' error codes.
-"""
+"""Tests the DescribeTopicPartitions handler and its pagination with a cursor."""
 
 import pytest
 from tinykraft.server.security.authorized_operations import TOPIC_OPERATIONS

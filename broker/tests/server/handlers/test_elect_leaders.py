@@ -1,10 +1,4 @@
-"""Tests the ElectLeaders handler on both listeners: versions, election types, and the timeout without a controller.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of
-the results' error codes.
-"""
+"""Tests the ElectLeaders handler on both listeners: versions, election types, and the timeout without a controller."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,8 +1,4 @@
-"""Tests the EndQuorumEpoch handler, with which the leader of the Raft quorum announces its resignation.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response.
-"""
+"""Tests the EndQuorumEpoch handler, with which the leader of the Raft quorum announces its resignation."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

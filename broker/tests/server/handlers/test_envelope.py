@@ -1,9 +1,4 @@
-"""Tests the Envelope handler (KIP-590), through which a broker forwards a client's request to the controller.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, and `services.metadata.image` is the current cluster metadata.
-"""
+"""Tests the Envelope handler (KIP-590), through which a broker forwards a client's request to the controller."""
 
 from typing import Any
 

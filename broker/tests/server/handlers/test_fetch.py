@@ -1,10 +1,4 @@
-"""Tests the Fetch handler on a broker with a simulated clock: reading, size limits, long polling and fetch sessions.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
-runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `topic(name, partitions)` creates
-a topic.
-"""
+"""Tests the Fetch handler on a broker with a simulated clock: reading, size limits, long polling and fetch sessions."""
 
 import uuid
 from dataclasses import replace

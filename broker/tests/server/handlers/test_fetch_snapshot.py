@@ -1,8 +1,4 @@
-"""Tests the FetchSnapshot handler, which serves pieces of the metadata snapshot to other nodes.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response.
-"""
+"""Tests the FetchSnapshot handler, which serves pieces of the metadata snapshot to other nodes."""
 
 import pytest
 from tinykraft.raft.messages import EpochEnd

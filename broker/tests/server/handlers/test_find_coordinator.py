@@ -1,9 +1,4 @@
-"""Tests the FindCoordinator handler, which names a group's coordinator and creates the offsets topic on first use.
-
-The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
-clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds, and
-`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes.
-"""
+"""Tests the FindCoordinator handler, which names a group's coordinator and creates the offsets topic on first use."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,8 +1,4 @@
-"""Tests that a setting changed through the IncrementalAlterConfigs handler takes effect at once.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
-"""
+"""Tests that a setting changed through the IncrementalAlterConfigs handler takes effect at once."""
 
 import pytest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (

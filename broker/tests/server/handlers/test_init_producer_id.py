@@ -1,8 +1,4 @@
-"""Tests the InitProducerId handler, which gives each idempotent producer a unique id.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response.
-"""
+"""Tests the InitProducerId handler, which gives each idempotent producer a unique id."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

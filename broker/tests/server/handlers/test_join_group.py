@@ -1,10 +1,4 @@
-"""Tests the JoinGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `send` does not wait but collects the response in `answers`. `join` joins the group
-g as its only member, `stable` makes g a stable group of one member (subscribed to the topic t) and returns its JoinGroup
-response, and `waiting` adds a second member, whose pending join starts a rebalance.
-"""
+"""Tests the JoinGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,8 +1,4 @@
-"""Tests the ListConfigResources handler, which lists the topics (type 2), brokers (4) and broker loggers (8) with settings.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response.
-"""
+"""Tests the ListConfigResources handler, which lists the topics (type 2), brokers (4) and broker loggers (8) with settings."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

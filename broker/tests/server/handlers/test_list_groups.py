@@ -1,8 +1,6 @@
 """Tests the ListGroups handler. The fixture `ready` is a broker that already has the offsets topic.
 
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `stable` makes g a stable group of one member (subscribed to the topic t) and returns
-its JoinGroup response. `commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index.
+`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index.
 """
 
 import pytest

@@ -1,8 +1,4 @@
-"""Tests the ListOffsets handler: lookups by timestamp, and the special timestamps for the log's start, end and maximum.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
-"""
+"""Tests the ListOffsets handler: lookups by timestamp, and the special timestamps for the log's start, end and maximum."""
 
 from dataclasses import replace
 

@@ -1,8 +1,4 @@
-"""Tests the ListPartitionReassignments handler, which lists the partitions whose replicas are being moved.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata.
-"""
+"""Tests the ListPartitionReassignments handler, which lists the partitions whose replicas are being moved."""
 
 import pytest
 from tinykraft.metadata.image import MetadataImage

@@ -1,11 +1,4 @@
-"""Tests the Metadata handler: listing brokers and topics by name and by id, and creating topics automatically.
-
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
-runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the
-clock until a condition holds, `topic(name, partitions)` creates a topic, and `services.metadata.image` is the current cluster
-metadata. `register` registers another (fake) broker and returns its broker epoch, `enter` registers and unfences another broker
-and returns its broker epoch, and `heartbeat` sends a caught-up broker's heartbeat.
-"""
+"""Tests the Metadata handler: listing brokers and topics by name and by id, and creating topics automatically."""
 
 import uuid
 from typing import Any

@@ -1,9 +1,4 @@
-"""Tests the OffsetCommit handler, which rejects unknown partitions and passes the others to the group coordinator.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `topic(name, partitions)` creates a topic. The fixture `ready` is such a broker that
-already has `__consumer_offsets`, and so coordinates every group.
-"""
+"""Tests the OffsetCommit handler, which rejects unknown partitions and passes the others to the group coordinator."""
 
 import uuid
 from typing import Any

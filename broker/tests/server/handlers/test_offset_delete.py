@@ -1,11 +1,7 @@
 """Tests the OffsetDelete handler, which deletes a group's offsets in topics that it is not subscribed to.
 
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, `until` runs the clock until a condition holds, and `services.metadata.image` is the
-current cluster metadata. `codes(results)` lists the names of the results' error codes. The fixture `ready` is such a broker that
-already has `__consumer_offsets`, and so coordinates every group. `stable` makes g a stable group of one member (subscribed to the
-topic t) and returns its JoinGroup response. `commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition
-index, and `kept` returns a group's committed offsets.
+`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index, and `kept` returns a group's committed
+offsets.
 """
 
 from copy import deepcopy

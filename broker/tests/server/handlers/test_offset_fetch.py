@@ -1,10 +1,6 @@
 """Tests the OffsetFetch handler: one group or several, selected partitions or all, and topics by name or id.
 
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a
-topic, and `services.metadata.image` is the current cluster metadata. The fixture `ready` is such a broker that already has
-`__consumer_offsets`, and so coordinates every group. `commit({topic: partitions})` builds an OffsetCommit of the offsets 10 +
-partition index.
+`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index.
 """
 
 import uuid

@@ -1,8 +1,4 @@
-"""Tests the OffsetForLeaderEpoch handler, which returns the offset at which a leader epoch ends.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
-"""
+"""Tests the OffsetForLeaderEpoch handler, which returns the offset at which a leader epoch ends."""
 
 from dataclasses import replace
 

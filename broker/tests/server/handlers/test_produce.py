@@ -1,11 +1,5 @@
 """Tests the Produce handler on a broker without sockets: appending, validation errors, acks and idempotence.
 
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
-runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a
-topic, `produce` appends one batch and returns its offset, and `services.metadata.image` is the current cluster metadata.
-`codes(results)` lists the names of the results' error codes.
-
 `batch(*values)` builds a record batch, and `produce_batch` sends one and returns the partition's response.
 """
 

@@ -2,13 +2,11 @@
 
 The conformance tests cover the rejection of invalid requests.
 
-The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
-clock and disk. Its `until` runs the clock until a condition holds, and `topic(name, partitions)` creates a topic.
-`codes(results)` lists the names of the results' error codes. A `Member` consumes the topic t in the share group g (KIP-932) over
-its own connection. Its `fetch` and `acknowledge` take acknowledgements as (first offset, last offset, type), `wait` starts a
-fetch that finds nothing yet, `woken` returns that fetch's response, and `go` disconnects. `acquired` lists the records that a
-response locks for the member as (first offset, last offset, delivery count). `configure` sets the group's `share.*` settings. The
-fake `Coordinator` keeps the writes in `written` and the start offsets in `starts`.
+A `Member` consumes the topic t in the share group g (KIP-932) over its own connection. Its `fetch` and `acknowledge` take
+acknowledgements as (first offset, last offset, type), `wait` starts a fetch that finds nothing yet, `woken` returns that fetch's
+response, and `go` disconnects. `acquired` lists the records that a response locks for the member as (first offset, last offset,
+delivery count). `configure` sets the group's `share.*` settings. The fake `Coordinator` keeps the writes in `written` and the
+start offsets in `starts`.
 
 While the coordinator `is_slow`, its responses wait for `answer(error)`. A 2 after a request is its API version.
 """

@@ -2,14 +2,11 @@
 
 The conformance tests cover the rejection of invalid requests.
 
-The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
-clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds,
-`topic(name, partitions)` creates a topic, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists
-the names of the results' error codes. A `Member` consumes the topic t in the share group g (KIP-932) over its own connection. Its
-`fetch` and `acknowledge` take acknowledgements as (first offset, last offset, type), `wait` starts a fetch that finds nothing
-yet, `woken` returns that fetch's response, and `go` disconnects. `acquired` lists the records that a response locks for the
-member as (first offset, last offset, delivery count). `configure` sets the group's `share.*` settings. The fake `Coordinator`
-keeps the writes in `written` and the start offsets in `starts`.
+A `Member` consumes the topic t in the share group g (KIP-932) over its own connection. Its `fetch` and `acknowledge` take
+acknowledgements as (first offset, last offset, type), `wait` starts a fetch that finds nothing yet, `woken` returns that fetch's
+response, and `go` disconnects. `acquired` lists the records that a response locks for the member as (first offset, last offset,
+delivery count). `configure` sets the group's `share.*` settings. The fake `Coordinator` keeps the writes in `written` and the
+start offsets in `starts`.
 
 `partitions` lists the partitions of a response, `values` the record values of one, and `delete` deletes a topic. A 2 after a
 request is its API version, and `share_acquire_mode=1` makes `max_records` an exact limit. `GUARDED` turns ACLs on, and `grant`

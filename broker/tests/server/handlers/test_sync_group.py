@@ -1,9 +1,4 @@
-"""Tests the SyncGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response. `join` joins the group g as its only member, and `sync` sends that member's SyncGroup as
-the leader.
-"""
+"""Tests the SyncGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,10 +1,4 @@
-"""Tests the transaction coordinator's handlers on a broker without sockets: versions, describing, listing and errors.
-
-A `Node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated clock and
-disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds, `topic(name,
-partitions)` creates a topic, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of
-the results' error codes.
-"""
+"""Tests the transaction coordinator's handlers on a broker without sockets: versions, describing, listing and errors."""
 
 from dataclasses import replace
 from typing import Any

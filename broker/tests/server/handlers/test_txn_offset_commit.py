@@ -3,9 +3,6 @@
 Before it stores offsets, the group coordinator asks the transaction coordinator whether its partition is part of the transaction
 (KIP-890). Tests replace that call, `verifier.verify`, whose last positional argument is the partitions and whose result is a
 `Verdict` for each. A guard is a token taken before the check, which a transaction marker invalidates.
-
-A `Node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request, version)`
-returns the handler's response. `codes(results)` lists the names of the results' error codes.
 """
 
 from typing import Any

@@ -1,10 +1,4 @@
-"""Tests the UnregisterBroker handler on both listeners: known and unknown brokers, and the timeout without a controller.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
-wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `services.metadata.image` is the
-current cluster metadata. `register` registers another (fake) broker and returns its broker epoch.
-"""
+"""Tests the UnregisterBroker handler on both listeners: known and unknown brokers, and the timeout without a controller."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,8 +1,4 @@
-"""Tests the UpdateFeatures handler on both listeners: changing a feature level, and the timeout without a controller.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response.
-"""
+"""Tests the UpdateFeatures handler on both listeners: changing a feature level, and the timeout without a controller."""
 
 import pytest
 from tinykraft.controller.manager import refuse

@@ -1,9 +1,4 @@
-"""Tests the UpdateRaftVoter handler. Apache Kafka's voters retry this request until a new leader accepts it.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
-controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response. `codes(results)`
-lists the names of the results' error codes.
-"""
+"""Tests the UpdateRaftVoter handler. Apache Kafka's voters retry this request until a new leader accepts it."""
 
 from typing import Any
 from uuid import UUID

@@ -1,10 +1,5 @@
 """Tests the WriteTxnMarkers handler, and what read_committed consumers see before and after a transaction's marker.
 
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, `send` does not wait but collects the response in `answers`, `until` runs the clock
-until a condition holds, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of the results' error
-codes.
-
 From the Fetch tests: `request(wanted(topic, offset))` builds a Fetch, `BY_NAME` is a version that uses topic names, `parts` maps
 (topic, partition) to its response, and `values` lists the record values. Isolation level 1 is read_committed.
 """

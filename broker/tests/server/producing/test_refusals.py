@@ -4,8 +4,6 @@ A gap that the broker caused by rejecting a batch with a transient error gets th
 
 With pipelined batches, OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and resend batches that are already
 stored, which duplicates them. `Refusals` remembers the rejected batches, and its `error_to_report` chooses the error.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk.
 """
 
 import pytest

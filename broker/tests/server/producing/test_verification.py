@@ -1,12 +1,6 @@
 """Tests that a transactional Produce is verified with the coordinator before it is appended (KIP-890).
 
 A fake coordinator responds when and how the test chooses.
-
-The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
-version)` returns the handler's response, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of the
-results' error codes. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects,
-`correlation_ids` lists the responses so far, and `transport.reading` says whether the broker still reads from it. `frame(request,
-version, correlation_id)` encodes a request with its length prefix.
 """
 
 from collections.abc import Callable

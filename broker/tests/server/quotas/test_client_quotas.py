@@ -2,11 +2,6 @@
 
 `User(node, name)` is a connection of that user (by default alice) with the client id "c": `feed` passes it raw bytes, `ask` and
 `answer` wait for a response, and `go` disconnects. A "muted" connection is not read during its throttle time (KIP-219).
-
-A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
-disk. Its `ask(request, version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata.
-`codes(results)` lists the names of the results' error codes. `frame(request, version, correlation_id)` encodes a request with its
-length prefix.
 """
 
 from collections.abc import Iterator

@@ -3,10 +3,6 @@
 A new connection is never refused, because it may come from another node of the cluster (a "peer"). Instead `enforce(connections,
 now_ms)` closes the least recently used clients. Up to `NEWCOMERS_MAX` connections younger than `NEWCOMER_MS` may exceed the
 limit. `connected` is a dict used as an ordered set.
-
-A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
-disk. It is also the controller, and the only voter of its quorum. A `Client` is one connection to the broker. Its `feed` passes
-raw bytes to the broker, and `transport.aborted` says whether the broker has dropped it.
 """
 
 from dataclasses import dataclass, field

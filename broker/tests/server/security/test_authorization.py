@@ -5,11 +5,6 @@ The error of each single API is compared with Apache Kafka in tests/conformance/
 `GUARDED` turns ACLs on and makes ANONYMOUS, who sends the node's own `ask`, a super user. `User(node)` is a connection of alice,
 and `grant(node, acl(operation, resource type, name))` adds an ACL for her. A peer is a connection that counts as another node of
 the cluster, and an envelope is a client's request that a broker forwards to the controller (KIP-590).
-
-A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
-disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's
-response, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error
-codes.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Tests that a successful purge removes the Celery task that an earlier release may have left in the queue `purge`.
 
-The purge erases deleted content. Earlier releases started it through a Celery task on Kafka, and today's does not.
+Earlier releases started the purge through a Celery task on Kafka, and today's does not.
 """
 
 from contextlib import closing

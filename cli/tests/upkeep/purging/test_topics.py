@@ -1,8 +1,8 @@
 """Tests of rolling and cutting topics for the purge on three real brokers: old bytes leave every replica, and settings return.
 
-The purge erases deleted content. A broker deletes only whole, closed segments, so `roll` starts a new segment by appending a
-"log.rolled" record, and `cut` deletes the records before an offset. Both change topic settings for a while. A dead letter is a
-copy of a record that a consumer could not process; its `dlt.*` headers say where the original is.
+A broker deletes only whole, closed segments, so `roll` starts a new segment by appending a "log.rolled" record, and `cut` deletes
+the records before an offset. Both change topic settings for a while. A dead letter is a copy of a record that a consumer could
+not process; its `dlt.*` headers say where the original is.
 """
 
 import json

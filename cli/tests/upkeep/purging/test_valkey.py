@@ -1,7 +1,7 @@
 """Tests of the purge's Valkey step against real servers: deleted text leaves every file, or the error names the server.
 
-The purge erases deleted content. A deleted key stays in Valkey's snapshot (RDB) and append-only file until `step.rewrite` has
-them rewritten, on the primary and on every replica.
+A deleted key stays in Valkey's snapshot (RDB) and append-only file until `step.rewrite` has them rewritten, on the primary and on
+every replica.
 """
 
 from collections.abc import Callable, Iterator

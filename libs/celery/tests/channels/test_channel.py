@@ -1,11 +1,5 @@
 """Tests the Celery transport through kombu, against a real broker and with consumers in the test's own process.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
-process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
-`drain(seconds)` returns what has arrived.
-
 A queue is a topic that a share group (KIP-932) reads; `set_group` configures that group. The group's limit on record locks is a
 window that begins at the oldest unfinished task. So a worker "offloads" a long task: it copies the task to the queue's delayed
 topic, where a lease that the worker renews keeps the copy from being delivered.

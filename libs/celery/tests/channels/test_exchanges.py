@@ -1,11 +1,7 @@
 """Tests routing through exchanges on a real broker. The sender has its own client, so it knows only the stored bindings.
 
-Kafka has no exchanges, so the transport stores their bindings in a topic. The fixture `project` (conftest.py) is a Celery
-application with its own namespace (topic prefix) on a real broker; `make_project` builds one with URL options. `send("work",
-name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers of waiting, held (by a consumer), delayed
-and dead tasks, and by default until it is empty. `consume()` starts a consumer in this process: `take` returns its next message
-unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and `drain(seconds)` returns what has arrived. `main` is
-the administration command `tinykraft-celery`, and `create=False` forbids a client to create topics.
+Kafka has no exchanges, so the transport stores their bindings in a topic. `main` is the administration command
+`tinykraft-celery`, and `create=False` forbids a client to create topics.
 """
 
 import uuid

@@ -1,11 +1,5 @@
 """Tests revocations, events and Celery's command line, with real workers on a real broker.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `workers(n)` starts worker processes.
-Their tasks log "began" and "ended", which `wait_for` and `names` read. A task `work(name, seconds, gate)` with a gate runs until
-`project.open(gate)`.
-
 Revocations are broadcast to running workers, and also stored in a topic for later ones; `revocations.stored(cluster, mailbox,
 limit)` reads the newest. The fixture `ours` is a shared tinykraft broker, `overrides` has its settings, and `main` is the command
 `tinykraft-celery`.

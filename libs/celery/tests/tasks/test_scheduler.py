@@ -5,12 +5,6 @@ The delayed topic also has "offloaded" tasks: backup copies of running tasks, wh
 A worker claims the role of sender by writing a record with the key OWNER and the offset up to which it has read (`seen`). It wins
 for LEASE_S if no other claim or release lies in between. `Outgoing(key, value, headers)` is a record to write, and a tombstone if
 it has only a key.
-
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
-process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
-`drain(seconds)` returns what has arrived.
 """
 
 import time

@@ -1,11 +1,5 @@
 """Tests large Celery messages on a real broker, especially when a topic's `max.message.bytes` is too low for them.
 
-The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
-builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
-of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
-process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
-`drain(seconds)` returns what has arrived.
-
 A queue has topics for `waiting` tasks (by priority), `delayed` tasks and `dead` tasks; `topics.always` are those that every queue
 has. A long-running task is "offloaded" to the delayed topic so that it does not block the queue. `main` is the command
 `tinykraft-celery`.

@@ -38,6 +38,7 @@ class Diary:
         self.store.apply(step, "article", envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 
     def events(self, subject: str) -> list[str]:
+        """Return the ids of the events that were applied for an article."""
         document = self.store.documents("article", [subject])[0]
         return list(document["events"]) if document is not None else []
 
@@ -87,6 +88,7 @@ class Kafka:
             consumer.close()
 
     def committed(self, group: str) -> dict[tuple[str, int], int]:
+        """Return a group's committed offsets."""
         answer = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(30)
         return {(p.topic, p.partition): p.offset for p in answer.topic_partitions or [] if p.offset >= 0}
 
@@ -105,6 +107,7 @@ class Kafka:
 
 @pytest.fixture(scope="session")
 def kafka() -> Iterator[Kafka]:
+    """A wrapper of the real broker that the tests share."""
     quick = {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "0"}
     with BrokerThread({"auto.create.topics.enable": "false", **quick}) as broker:
         yield Kafka(broker.bootstrap_servers)
@@ -132,7 +135,7 @@ def own_valkey(tmp_path: Path) -> Iterator[ValkeyServer]:
 
 @pytest.fixture
 def name() -> str:
-    """A unique name for the test's topic, group and projection."""
+    """A unique name for the test's topic, consumer group and projection."""
     return f"test-{next(_numbers)}"
 
 
@@ -150,6 +153,10 @@ def store(valkey_server: ValkeyServer, name: str) -> ProjectionStore:
 
 @pytest.fixture
 def diary(store: ProjectionStore) -> Diary:
+    """A projection in Valkey that lists the ids of the applied events for each article.
+
+    Its hook `before` runs before each event.
+    """
     return Diary(store)
 
 

@@ -1,9 +1,7 @@
 """Tests the inbox's consumer on a real broker when its topic is recreated, on another cluster, or truncated by retention.
 
 The inbox is a consumer that stores each event's id and the next offset (its "position") in the database, so that it handles each
-event once. `consumer.problem()` is what makes its health check fail, or None. From conftest.py: `kafka` wraps a shared broker,
-`name` is a unique name for the test's topic and group, and `running` runs a consumer in a thread during a block. `kafka_at` wraps
-another broker.
+event once. `consumer.problem()` is what makes its health check fail, or None. `kafka_at` is like `kafka`, for another broker.
 """
 
 from dataclasses import dataclass, field

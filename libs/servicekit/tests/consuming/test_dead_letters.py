@@ -1,7 +1,7 @@
 """Tests sending records to a dead letter topic on a real broker: their content, their headers, and failures to send.
 
-From conftest.py: `name` is a unique topic name, and `kafka` wraps a shared broker. Its `send_raw` produces a record with the
-header trace=t-1, and by default with the key 100. The dead letter topic of a group is TOPIC.GROUP.dlt.
+`kafka.send_raw` produces a record with the header trace=t-1, and by default with the key 100. The dead letter topic of a group is
+TOPIC.GROUP.dlt.
 """
 
 from unittest.mock import Mock

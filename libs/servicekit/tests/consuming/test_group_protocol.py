@@ -1,9 +1,8 @@
 """Tests whether a consumer chooses the classic group protocol or that of KIP-848, depending on its settings and the cluster.
 
-From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a
-consumer in a thread during a block. `diary` is a projection (read model) whose `taken` counts the consumed records, and
-`consumer` feeds it from `topic`. `posts` makes sample events. The services' settings have KAFKA_PREFERS_CONSUMER_PROTOCOL, so the
-default here is KIP-848, which Kafka calls "consumer".
+`diary` is a projection (read model) whose `taken` counts the consumed records, and `consumer` feeds it from `topic`. `posts`
+makes sample events. The services' settings have KAFKA_PREFERS_CONSUMER_PROTOCOL, so the default here is KIP-848, which Kafka
+calls "consumer".
 """
 
 from pathlib import Path

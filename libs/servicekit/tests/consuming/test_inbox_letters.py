@@ -2,8 +2,7 @@
 
 The inbox is a consumer that calls the functions registered with `@handles`, and records each event (`ConsumedEvent`) and the next
 offset (`ConsumedPosition`) in the same database transaction. A dead letter's id is TOPIC:PARTITION:OFFSET, and it is "open" until
-it is replayed or dropped. From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and
-group, and `running` runs a consumer in a thread during a block.
+it is replayed or dropped.
 """
 
 import io

@@ -1,7 +1,6 @@
 """Tests `rebuild_of`, which fills the tables of the inbox's handlers from the whole log again, on a real broker.
 
-The table of closed letters stands in for a table of members. From conftest.py: `kafka` wraps a shared broker, `name` is a unique
-name for the test's topic and group, and `running` runs a consumer in a thread during a block.
+The table of closed letters stands in for a table of members.
 """
 
 from types import SimpleNamespace

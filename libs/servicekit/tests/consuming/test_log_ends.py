@@ -1,8 +1,6 @@
 """Tests `is_read`, which reports whether a projection has applied every record that is in the Kafka log.
 
-`is_read` waits for up to TIMEOUT_SECONDS. From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's
-topic and group, and `running` runs a consumer in a thread during a block. `diary` is a projection (read model) that lists the ids
-of the events it has applied, and `store` is its storage in Valkey. `topic` has three partitions. `posts` makes sample events.
+`is_read` waits for up to TIMEOUT_SECONDS. `posts` makes sample events.
 """
 
 import pytest

@@ -1,9 +1,7 @@
 """Tests partitions that end in transaction markers, as in a mirrored log. The markers take up offsets but are never delivered.
 
-A consumer, a `rebuild` of its projection, and the plain reader `records` must all reach the log's end nevertheless. From
-conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a consumer
-in a thread during a block. `diary` is a projection (read model) that lists the ids of the events it has applied, and `store` is
-its storage in Valkey. `topic` has three partitions. `posts` makes sample events, and `Transacting` is a transactional producer.
+A consumer, a `rebuild` of its projection, and the plain reader `records` must all reach the log's end nevertheless. `posts` makes
+sample events, and `Transacting` is a transactional producer.
 """
 
 from contextlib import closing

@@ -1,8 +1,6 @@
 """Tests that a consumer with `needs_all_topics=False` reads the topics that exist, and the others once they are created.
 
-From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a
-consumer in a thread during a block. `diary` is a projection (read model) that lists the events it has applied. A consumer's
-`problem()` makes its health check fail and its `warning()` does not; each is None if there is nothing to report.
+A consumer's `problem()` makes its health check fail and its `warning()` does not; each is None if there is nothing to report.
 """
 
 import itertools

@@ -1,13 +1,11 @@
 """Tests rebuilding a projection from the Kafka log into a new generation (copy) in Valkey, and switching to it.
 
-The fixture `diary` is a projection that lists the ids of applied events. "Marks" are control records with which a service
-brackets a republish of its whole state, or reports that the log is incomplete. A rebuild must reject an incomplete log.
+"Marks" are control records with which a service brackets a republish of its whole state, or reports that the log is incomplete. A
+rebuild must reject an incomplete log.
 
 A projection is a read model, and `store` is its storage. Its generations are labelled SHAPE.NUMBER, the format's version and a
 counter, so the first here is "2.1". `rebuild` takes a function that makes a projection for the new generation's store, such as
-`type(diary)`. A diary calls its hook `before` ahead of each event. `posts(n)` makes n events for each of twelve articles. From
-conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a consumer
-in a thread during a block.
+`type(diary)`. A diary calls its hook `before` ahead of each event. `posts(n)` makes n events for each of twelve articles.
 """
 
 import threading

@@ -4,9 +4,7 @@ A purge of deleted data republishes the current state, and then deletes the olde
 gets the header, with the log start offset of that time. While the log still starts there, the consumer has read the original and
 may skip the copy. After the log is truncated, the copy may be the only record of that state, and must be applied.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `posts` builds sample events.
+`posts` builds sample events.
 """
 
 import pytest

@@ -3,11 +3,7 @@
 A dead letter is a copy of a record that the consumer could not process, in a separate topic. `replay(servers, projection, topic,
 partition, offset)` reads the original record and applies it once more.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `consumer` fills `diary` from
-`topic`. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a group's offsets, and `members` its
-assignments. `History(id)` builds the events of one article.
+`consumer` fills `diary` from `topic`.
 """
 
 import pytest

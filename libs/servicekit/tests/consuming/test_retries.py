@@ -3,10 +3,7 @@
 `Retries.schedule` counts a failure, and returns the seconds until the next attempt, or None if the event must go to the dead
 letter topic (`TOPIC.GROUP.dlt`). A handler raises `RetryLater` to postpone its event, for at most `later_seconds` in total.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `History(id)` builds the events
-of one article. A consumer's `problem()` says why it is not ready, and its `warning()` lists the events that wait for a retry.
+A consumer's `problem()` says why it is not ready, and its `warning()` lists the events that wait for a retry.
 """
 
 import threading

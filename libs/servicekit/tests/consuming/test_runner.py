@@ -1,10 +1,6 @@
 """Tests `GroupConsumer` on a real broker and a real Valkey: each event is applied once, and bad records become dead letters.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `consumer` fills `diary` from
-`topic`. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a group's offsets, and `members` its
-assignments.
+`consumer` fills `diary` from `topic`.
 
 `History(id)` builds the events of one article, and `posts(n)` builds n events for each of twelve articles. A position is the
 offset of the next record to apply, which the projection stores together with its data. An event's effect is its entry in `diary`.

@@ -1,14 +1,9 @@
 """Tests `GroupConsumer` when its Valkey store is down, full, flushed or restored, and when its broker dies or loses its log.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `diary_in(own_valkey)` is such a
-projection on a server that the test may kill. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a
-group's offsets, and `members` its assignments. `History(id)` builds the events of one article, and `posts(n)` builds n events for
-each of twelve articles.
+`diary_in(own_valkey)` is a `diary` on a server that the test may kill. `History(id)` builds the events of one article, and
+`posts(n)` builds n events for each of twelve articles.
 
-An event's effect is its entry in `diary`. `Step(topic, partition, expected, next)` is a compare-and-set of a position, the stored
-offset of the next record to apply. The consumer also stores when it last reached the end of each partition (a mark).
+An event's effect is its entry in `diary`. A consumer stores when it last reached the end of each partition (a mark).
 `store.read("article", [])` reads no documents, only these marks: `ends_ms`, `has_seen_end` and `lag_ms`. A consumer's `problem()`
 says why it is not ready, `_next` has the positions of its assigned partitions, and `_uncommitted` has the partitions whose
 offsets it must still commit to Kafka.

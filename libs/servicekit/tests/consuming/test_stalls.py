@@ -3,10 +3,7 @@
 `StallWatch(limit_seconds, clock)` hears from its consumer through `trying` (a record is about to be handled), `advanced` (a
 record is done) and `observe` (the next offset of each assigned partition). `problem()` describes the stall, or is None.
 
-From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
-(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
-in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `posts` builds sample events,
-and NOBODY is an address at which nothing listens.
+`posts` builds sample events, and NOBODY is an address at which nothing listens.
 """
 
 import threading

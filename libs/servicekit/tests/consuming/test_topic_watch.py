@@ -1,7 +1,7 @@
 """Tests `TopicWatch`, which notices that a projection's topic is missing, has too few partitions, or was recreated.
 
-`kafka` wraps a real broker, and `topic` has three partitions. `store` is a projection (read model) that holds the consumer's
-positions, the next offset to apply in each partition. A recreated topic starts at offset 0, so its positions must be reset.
+`store` is a projection (read model) that holds the consumer's positions, the next offset to apply in each partition. A recreated
+topic starts at offset 0, so its positions must be reset.
 """
 
 from servicekit.consuming.positions import Step

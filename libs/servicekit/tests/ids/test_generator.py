@@ -1,8 +1,7 @@
 """Tests the snowflake id generator: ids increase and are unique, and none is issued while uniqueness is uncertain.
 
 An id consists of a time in milliseconds, a 10-bit worker number and a 12-bit sequence number. Each process leases its worker
-number from the database. `Generator(clock, take, renew)` gets the functions that acquire and renew that lease. `at_once` runs
-functions in concurrent threads.
+number from the database. `Generator(clock, take, renew)` gets the functions that acquire and renew that lease.
 """
 
 import os

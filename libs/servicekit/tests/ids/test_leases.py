@@ -1,6 +1,6 @@
 """Tests the database leases on the worker numbers of snowflake ids. A number has one holder at a time.
 
-`leases.take(holder, now_ms)` leases the lowest free number and returns it. `at_once` runs functions in concurrent threads.
+`leases.take(holder, now_ms)` leases the lowest free number and returns it.
 """
 
 import uuid

@@ -3,10 +3,8 @@
 Each handler must either take effect exactly once, or fail with an exception so that the consumer can retry it.
 
 The inbox is a Kafka consumer that commits a handler's writes, the event's id (`ConsumedEvent`) and its position (the next offset)
-in one transaction. `handles(type, topic=...)` registers a handler; a topic that starts with `^` is a regular expression.
-`Step(topic, partition, expected, next)` is a compare-and-set of a position, the stored offset of the next record to apply. The
-tests imitate a shop whose handlers add a customer for each event of the type `joined`. The fixture `database` runs a test on
-SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
+in one transaction. `handles(type, topic=...)` registers a handler; a topic that starts with `^` is a regular expression. The
+tests imitate a shop whose handlers add a customer for each event of the type `joined`.
 """
 
 import asyncio

@@ -1,10 +1,7 @@
 """Tests the inbox, which commits a handler's writes, the event's id and the consumer's position in one transaction.
 
-The inbox is a Kafka consumer that gives each event its effect exactly once. `Step(topic, partition, expected, next)` is a
-compare-and-set of a position, the stored offset of the next record to apply. `apply` raises `PositionMoved` if `expected` is not
+The inbox is a Kafka consumer that gives each event its effect exactly once. `apply` raises `PositionMoved` if `expected` is not
 the stored position, and `DependencyDown` in an outage, which makes the consumer pause without counting a failure of the event.
-`at_once` runs functions in concurrent threads. The fixture `database` runs a test on SQLite and again on PostgreSQL, unless the
-test is parametrized with one of them.
 """
 
 import itertools

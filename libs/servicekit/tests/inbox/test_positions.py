@@ -1,8 +1,7 @@
 """Tests the tables in which the inbox stores its Kafka positions and the ids of handled events.
 
-The inbox is a Kafka consumer that stores its progress in the database. `Step(topic, partition, expected, next)` is a
-compare-and-set of a position, the stored offset of the next record to apply. `begin` stores 0 for new partitions, and `skip` only
-moves the position.
+The inbox is a Kafka consumer that stores its progress in the database. `begin` stores 0 for new partitions, and `skip` only moves
+the position.
 """
 
 from datetime import timedelta

@@ -1,7 +1,6 @@
 """Tests the monitoring queries of the outbox: the number and age of unsent events, and the recent events of a key.
 
-The outbox is a table of events that wait to be sent to Kafka. `publish` adds a row, whose key is the event's subject (the id of
-what it is about), and `sent_at` is set once the row was sent.
+`publish` adds a row, whose key is the event's subject (the id of what it is about), and `sent_at` is set once the row was sent.
 """
 
 import pytest

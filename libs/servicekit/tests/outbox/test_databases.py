@@ -1,14 +1,10 @@
 """Tests the outbox with several databases: an event commits with the rows of its database, and no replica is read.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. Each database has its own outbox and relay. `publish` adds an event, `tasks.enqueue` a Celery task, and `claim` an
-idempotency key; `unit_of_work` opens a transaction. With the setting REPUBLISH, the relay also records its Kafka offsets in the
-position table. `Decision` serves as any model that a router sends elsewhere.
+Each database has its own outbox and relay. `publish` adds an event, `tasks.enqueue` a Celery task, and `claim` an idempotency
+key; `unit_of_work` opens a transaction. With the setting REPUBLISH, the relay also records its Kafka offsets in the position
+table. `Decision` serves as any model that a router sends elsewhere.
 
-`FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as text, and its hook `refuse`
-returns the error for a record, or None to accept it. `Relay._run_once` runs one iteration of the relay's loop, and returns the
-number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports trouble that leaves it
-ready. From other test files: `drain` runs ten iterations, `running` runs a relay in a thread, and `outbox` returns the output of
+From other test files: `drain` runs ten iterations, `running` runs a relay in a thread, and `outbox` returns the output of
 `manage.py outbox`.
 """
 

@@ -1,9 +1,9 @@
 """Tests `Delivery`, which produces one batch of outbox rows. The tests call the delivery callbacks of a mock producer.
 
-The outbox is a table of events that wait to be sent to Kafka. `Delivery(producer, rows, headers, partition)` takes optional
-functions that give a row's extra headers and its partition. `advance()` produces the rows that may go now, and returns whether a
-delivery report has arrived. Afterwards `acknowledged` has the ids of the stored rows, `placed` their partitions and offsets, and
-`refused` the rows that an immediate retry would not help, with their errors.
+`Delivery(producer, rows, headers, partition)` takes optional functions that give a row's extra headers and its partition.
+`advance()` produces the rows that may go now, and returns whether a delivery report has arrived. Afterwards `acknowledged` has
+the ids of the stored rows, `placed` their partitions and offsets, and `refused` the rows that an immediate retry would not help,
+with their errors.
 """
 
 from typing import Any

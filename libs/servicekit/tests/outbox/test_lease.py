@@ -2,7 +2,7 @@
 
 A relay sends a service's stored events to Kafka. `lease.hold(holder)` acquires or renews the lease, and returns whether the
 holder has it. `is_held` asks the database whether anybody has it. `is_held_here` asks about this process, from the renewal times
-cached in `_renewed_ms`. `at_once` runs functions in concurrent threads.
+cached in `_renewed_ms`.
 """
 
 import uuid

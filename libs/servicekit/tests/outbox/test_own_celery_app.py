@@ -1,10 +1,9 @@
 """Tests the outbox's `enqueue` in an ordinary Django project with its own Celery app, on Celery's in-memory broker.
 
 `enqueue` stores a Celery task in the outbox table in the caller's transaction, and the relay later hands the row to Celery. The
-same table holds Kafka events; the rows of tasks have the topic QUEUE. `Relay._run_once` runs one iteration of the relay's loop,
-and returns the number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports trouble
-that leaves it ready. From test_refusals.py: `write("a1")` adds an event with the key "a" and the value "a1", `unsent()` lists the
-values of the unsent rows, and `outbox()` returns the output of `manage.py outbox`.
+same table holds Kafka events; the rows of tasks have the topic QUEUE. From test_refusals.py: `write("a1")` adds an event with the
+key "a" and the value "a1", `unsent()` lists the values of the unsent rows, and `outbox()` returns the output of
+`manage.py outbox`.
 """
 
 import json

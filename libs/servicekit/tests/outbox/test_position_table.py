@@ -1,9 +1,8 @@
 """Tests the table in which the outbox relay stores its offsets in Kafka, to detect a lost log, and the faults recorded there.
 
-The relay sends a database table of events (the outbox) to Kafka. `Sending` stands for one of its batches: it reads the stored
-positions when it is created, and `record` stores the new ones. A partition's position has `sent` (the offset after the last sent
-record), `digest` (that record's hash), `examined` (how far the log was compared with the database) and `covered` (the offset
-after which the whole state was republished).
+`Sending` stands for one batch of the relay: it reads the stored positions when it is created, and `record` stores the new ones. A
+partition's position has `sent` (the offset after the last sent record), `digest` (that record's hash), `examined` (how far the
+log was compared with the database) and `covered` (the offset after which the whole state was republished).
 
 `standing()` reads the single status row. It has the `fault` (how log and database disagree), its `evidence`, the highest sent row
 id, and a `revision`. The revision is an optimistic lock: `notice` (record a fault), `move` (update a position) and `clear`

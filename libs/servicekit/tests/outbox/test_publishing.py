@@ -1,10 +1,8 @@
 """Tests `publish`, which validates an event and writes it into the outbox table in the caller's transaction.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. `NewEvent(type, subject, data)` describes an event. Its subject is the id of what it is about, and becomes the
-record's key. Its aggregate is a part of that object with its own version, such as an article's likes. `correlated(id)` sets the
-request's correlation id. `FakeBroker.values(key)` returns the values that were sent with a key. The fixture `database` runs a
-test on SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
+`NewEvent(type, subject, data)` describes an event. Its subject is the id of what it is about, and becomes the record's key. Its
+aggregate is a part of that object with its own version, such as an article's likes. `correlated(id)` sets the request's
+correlation id. `FakeBroker.values(key)` returns the values that were sent with a key.
 """
 
 import json

@@ -1,12 +1,7 @@
 """Tests outbox events that Kafka rejects: each blocks only later ones of its topic and key, and is listed and retried.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. A rejected row is marked as refused, and stays in the table. `Relay._run_once` runs one iteration of the relay's
-loop, and returns the number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports
-trouble that leaves it ready. `FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as
-text, and its hook `refuse` returns the error for a record, or None to accept it. `module` is the relay's module, whose constants
-the tests patch. Rows with the topic `tasks.QUEUE` are Celery tasks. The fixture `database` runs a test on SQLite and again on
-PostgreSQL, unless the test is parametrized with one of them.
+A rejected row is marked as refused, and stays in the table. `module` is the relay's module, whose constants the tests patch. Rows
+with the topic `tasks.QUEUE` are Celery tasks.
 """
 
 import io

@@ -1,14 +1,8 @@
 """Tests the outbox relay on a fake broker: it sends every committed event in order per key, and then marks it as sent.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. Only the relay that holds a lease in the database sends; `hold` acquires or renews that lease. `drain_once` sends
-one batch and returns its size, `_run_once` also handles errors, and `problem()` says why the relay is not ready. `module` is the
-relay's module, whose constants the tests patch. Sent rows are pruned after `KEEP`; a test makes that due by moving `_pruned_at`
-back.
-
-`FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as text, and its hook `refuse`
-returns the error for a record, or None to accept it. While it is `silent`, it sends no delivery reports. The fixture `database`
-runs a test on SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
+Only the relay that holds a lease in the database sends; `hold` acquires or renews that lease. `drain_once` sends one batch and
+returns its size, `_run_once` also handles errors, and `problem()` says why the relay is not ready. `module` is the relay's
+module, whose constants the tests patch. Sent rows are pruned after `KEEP`; a test makes that due by moving `_pruned_at` back.
 """
 
 import logging

@@ -1,13 +1,11 @@
 """Tests the poll intervals, timeouts and backoff of the outbox relay and its helpers, on a fake clock.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. Between polls the relay waits for a wake-up through Valkey's pub/sub; `is_reliable` says whether it can count on
-that. `Relay._run_once` runs one iteration of the relay's loop, and returns the number of rows that it has handled. `problem()`
-says why the relay is not ready, and `warning()` reports trouble that leaves it ready. A refused row is one that Kafka has
-rejected, and is retried later. Rows with the topic `tasks.QUEUE` are Celery tasks, which a separate thread sends.
+Between polls the relay waits for a wake-up through Valkey's pub/sub; `is_reliable` says whether it can count on that. A refused
+row is one that Kafka has rejected, and is retried later. Rows with the topic `tasks.QUEUE` are Celery tasks, which a separate
+thread sends.
 
-The clock starts at 100 s, and the relay is told to stop at `stops_at`. `FakeBroker.refuse` returns the error for a record, or
-None. `write(value, topic)` adds an outbox row, and `unsent()` lists the values of the unsent rows.
+The clock starts at 100 s, and the relay is told to stop at `stops_at`. `write(value, topic)` adds an outbox row, and `unsent()`
+lists the values of the unsent rows.
 """
 
 import threading

@@ -1,8 +1,7 @@
 """Tests waking the outbox relay through a real Valkey's pub/sub, and that a missing or hanging Valkey delays no writer.
 
-The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
-rows to Kafka. A writer calls `wake_relay` after its commit, which ends the relay's `WakeupListener.wait`. The first `wait` also
-subscribes. Without the fixture `server`, VALKEY_URL names an address at which nothing listens.
+A writer calls `wake_relay` after its commit, which ends the relay's `WakeupListener.wait`. The first `wait` also subscribes.
+Without the fixture `server`, VALKEY_URL names an address at which nothing listens.
 """
 
 import os

@@ -1,6 +1,5 @@
 """Tests that a service's HTTP server shuts down gracefully, and sheds load when requests wait too long in its queue.
 
-`ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests /readyz.
 `assert_drains` sends SIGTERM, and checks that the server still answers on a keep-alive connection, asks the client to close it,
 and exits.
 """

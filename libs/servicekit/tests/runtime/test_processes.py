@@ -1,8 +1,7 @@
 """Tests a service's `web`, `worker` and `jobs` commands as real processes: startup, startup errors and shutdown.
 
 `web` serves HTTP, `jobs` runs Celery tasks, and `worker` runs background components in threads, such as the relay, which sends
-the events of the outbox table to Kafka. `sample_service` is the minimal Django project on which servicekit is tested.
-`ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests /readyz. Nothing
+the events of the outbox table to Kafka. `sample_service` is the minimal Django project on which servicekit is tested. Nothing
 listens at the default addresses of Kafka and Valkey.
 """
 

@@ -1,8 +1,7 @@
 """Tests `manage.py jobs`, which runs Celery's worker and beat in one process, on a cluster of real brokers that get killed.
 
 Celery's queue is a Kafka topic. It is read through a share group (KIP-932), or through a consumer group if the cluster has no
-share groups. `ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests
-/readyz. NOBODY is an address at which nothing listens.
+share groups. NOBODY is an address at which nothing listens.
 """
 
 import json

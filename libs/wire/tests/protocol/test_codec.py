@@ -1,9 +1,7 @@
 """Tests the Kafka message codec with damaged bytes, hostile lengths, fields that a version lacks, and unknown tagged fields.
 
 From `sample_messages`: `generate` fills a message with random ("plain") or extreme values, `body_bytes` encodes it, `mutate`
-damages bytes, and `structs_within` yields a message and its nested structs. In a flexible version (KIP-482), lengths are varints
-of the length plus one, 0 means null, and each struct ends with its optional tagged fields: their count, then each one's tag, size
-and value.
+damages bytes, and `structs_within` yields a message and its nested structs.
 """
 
 import random

@@ -1,10 +1,7 @@
 """Tests the helpers of the generated Kafka message codecs: varints, size limits, and errors that name the failing field.
 
-A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
-and `Struct` that of a nested part. In a flexible version (KIP-482), lengths are varints of the length plus one, 0 means null, and
-each struct ends with its optional tagged fields: their count, then each one's tag, size and value. `take_elements(count,
-element_size, bytes_left, field_name)` checks an array's length before it is read, and subtracts it from the message's budget,
-`elements_left[0]`. kio is an independent Kafka codec.
+`take_elements(count, element_size, bytes_left, field_name)` checks an array's length before it is read, and subtracts it from the
+message's budget, `elements_left[0]`. kio is an independent Kafka codec.
 """
 
 import pytest

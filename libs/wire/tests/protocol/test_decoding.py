@@ -1,9 +1,4 @@
-"""Tests the generated Kafka message decoders against handwritten bytes, with a message that has every type of field.
-
-A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
-and `Struct` that of a nested part. In a flexible version (KIP-482), lengths are varints of the length plus one, 0 means null, and
-each struct ends with its optional tagged fields: their count, then each one's tag, size and value.
-"""
+"""Tests the generated Kafka message decoders against handwritten bytes, with a message that has every type of field."""
 
 import uuid
 

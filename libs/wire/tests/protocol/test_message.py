@@ -1,7 +1,6 @@
 """Tests the classes that declarations of Kafka messages produce: class attributes, defaults, equality and constructor errors.
 
-A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
-and `Struct` that of a nested part. `flexible` names the versions with Kafka's compact encoding (KIP-482).
+`flexible` names the versions with Kafka's compact encoding (KIP-482).
 """
 
 import pytest

@@ -1,7 +1,6 @@
 """Tests of who may sign up through the REST API (open, by invitation, closed), and of the commands that control it.
 
-An invitation is a link that ends in a secret code. `by=None` means the operator, who acts from the command line. `at_once` runs
-functions in parallel threads.
+An invitation is a link that ends in a secret code.
 """
 
 from collections.abc import Callable

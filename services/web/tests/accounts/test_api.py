@@ -1,6 +1,6 @@
 """Tests of the accounts REST API: sign-up, login, their rate limits, and the event that a sign-up publishes.
 
-`POST /v1/accounts` signs up, and `POST /v1/tokens` logs in. Events are rows of the outbox table until they are sent to Kafka.
+`POST /v1/accounts` signs up, and `POST /v1/tokens` logs in.
 """
 
 import json

@@ -1,8 +1,4 @@
-"""Integration test that a sign-up reaches the Kafka topic of users, with a real broker and the real worker.
-
-`ServiceProcess` runs `manage.py web` or `worker` with a log file, and `ready()` requests its readiness probe. The worker sends
-the outbox table's events to Kafka.
-"""
+"""Integration test that a sign-up reaches the Kafka topic of users, with a real broker and the real worker."""
 
 from pathlib import Path
 

@@ -1,7 +1,6 @@
 """Tests of suspensions and staff status: which tokens they revoke, which events they publish, and who may change them.
 
-An account's "standing" is whether it is suspended, staff or waiting for approval. `by=None` means the operator, who acts from the
-command line. `Decision` is the moderation log.
+An account's "standing" is whether it is suspended, staff or waiting for approval. `Decision` is the moderation log.
 
 Tokens are signed, so services need a list to reject revoked ones. The web service keeps that list in `Revocation` rows and writes
 it to Valkey, and the worker's `Announcer` writes it again if it is missing. `revocations.known` is a service's copy.

@@ -1,9 +1,8 @@
 """Tests of the cache of list pages, which guests share until a live update invalidates it.
 
 A live update is a message that some post has changed. `updates` counts them, and a cached page is valid only while the count
-stays the same. `guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account.
-`services.article()` adds a post to a fake of the other services, without a live update. `/b/free` is a board's list, and the
-titles "하나" and "둘" mean "one" and "two".
+stays the same. `services.article()` adds a post to a fake of the other services, without a live update. `/b/free` is a board's
+list, and the titles "하나" and "둘" mean "one" and "two".
 """
 
 from collections.abc import Callable, Iterator

@@ -2,11 +2,6 @@
 
 A post is hot after HOT_VIEWS views. A service that changes a post sets a marker in Valkey (`Changes.note`), and the cache is
 bypassed while that marker exists or cannot be checked. An uncached page takes two requests to other services.
-
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
-other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
-`services.now` has all data. `services.asked` lists the requests as (service, method, path). `services.hold()` freezes read-view,
-the service that serves posts from a copy, as if its Kafka consumer lagged.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,8 +1,4 @@
-"""Tests that the console gives no good news that it cannot know: each case has full ISRs and no lag in its metadata.
-
-The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
-start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`.
-"""
+"""Tests that the console gives no good news that it cannot know: each case has full ISRs and no lag in its metadata."""
 
 import time
 

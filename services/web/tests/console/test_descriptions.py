@@ -1,8 +1,8 @@
 """Tests of the sentences and times with which the console describes changes of the Kafka cluster.
 
-The console is the part of the site that shows the Kafka cluster. `next_snapshot(previous, time in ms, cluster)` records what has
-changed, with None for a cluster that did not respond. A `TimedChange(time in ms, change, count)` stands for `count` similar
-changes. Times are shown in Seoul's zone, so 14,200 ms is 09:00:14.2 KST.
+`next_snapshot(previous, time in ms, cluster)` records what has changed, with None for a cluster that did not respond. A
+`TimedChange(time in ms, change, count)` stands for `count` similar changes. Times are shown in Seoul's zone, so 14,200 ms is
+09:00:14.2 KST.
 """
 
 from typing import Any

@@ -4,9 +4,7 @@
 not compared, and changes are kept for CHANGES_MS. A `TimedChange(time in ms, change, count)` stands for `count` similar changes.
 `has_changed` says whether two snapshots differ in more than routine progress.
 
-The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
-start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`. The
-controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
+The controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
 """
 
 from dataclasses import replace

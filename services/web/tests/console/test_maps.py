@@ -1,11 +1,8 @@
 """Tests of the console's cluster map: a table with a row for each partition and a tile for each replica.
 
-The console is the part of the site that shows the Kafka cluster. Topics without room for their rows are folded (collapsed) into a
-summary, `Folded(topic, partitions, under-replicated partitions)`. `draw` builds the map. `matching` returns the topics that a
-filter finds, and `listed` returns the summaries that are shown.
-
-The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
-start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`.
+Topics without room for their rows are folded (collapsed) into a summary, `Folded(topic, partitions, under-replicated
+partitions)`. `draw` builds the map. `matching` returns the topics that a filter finds, and `listed` returns the summaries that
+are shown.
 """
 
 from dataclasses import replace

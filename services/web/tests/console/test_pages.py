@@ -1,18 +1,12 @@
 """Tests of the console's pages (records, topics, groups, quorum, outbox, dead letters, access) against a real broker.
 
-The console is the part of the site that shows the Kafka cluster. The fixture `log` writes records (`log.write`, which returns the
-offset) and commits offsets (`log.commit`) in partition 0 of a real broker. Pages are drawn from a snapshot of the cluster, and
-`?at=-1000` selects the one of a second ago. A post's journey is the page that follows its event from the outbox to the consumer
-groups. `History(id).create()` builds that event.
+The fixture `log` writes records (`log.write`, which returns the offset) and commits offsets (`log.commit`) in partition 0 of a
+real broker. Pages are drawn from a snapshot of the cluster, and `?at=-1000` selects the one of a second ago. A post's journey is
+the page that follows its event from the outbox to the consumer groups. `History(id).create()` builds that event.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. Pages are in Korean by default. `services` fakes the other
-services, including their outboxes (`unsent`, `events`).
+`services` fakes the other services, including their outboxes (`unsent`, `events`).
 
-The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
-start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`. The
-controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
+The controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
 
 A dead letter is a record that a consumer group could not process, and has copied to its topic `<topic>.<group>.dlt`. Staff replay
 or drop it, and a `Decision` row records that. `services.replayed` lists the replay requests, and `services.down` names the

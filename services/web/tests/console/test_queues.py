@@ -1,8 +1,6 @@
 """The console's page of the Celery queues, on a real broker. The console is the part of the site that shows the Kafka cluster.
 
 A queue has three topics: `<project>.queue.<name>`, `.delayed.` and `.dead.`. The fixture `log` writes records to the broker.
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. Pages are in Korean
-by default.
 """
 
 import json

@@ -1,12 +1,8 @@
 """Checks that the console shows deleted or hidden texts, which the Kafka log still contains, only to staff.
 
-The console is the part of the site that shows the Kafka cluster. It shows a record's text to the public only if the article or
-comment service still shows that text.
+The console shows a record's text to the public only if the article or comment service still shows that text.
 
-The fixture `log` writes records to a real broker, and a `History` builds one article's events. `services` fakes the other
-services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
-`services.now` has all data. `services.down` names the services that fail. `guest` is a browser that is not logged in, and
-`join(name)` returns one that is logged in to a new account.
+The fixture `log` writes records to a real broker, and a `History` builds one article's events.
 """
 
 import dataclasses

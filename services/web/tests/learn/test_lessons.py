@@ -8,9 +8,8 @@ The fixture `control` fakes the supervisor, the process that runs drills. `contr
 the index of the answer that proved right and whether the lesson's claim held. Without `control`, as under Docker Compose, a page
 shows commands to type instead. `looked(*ids)` sets which brokers are alive.
 
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. Pages are in Korean
-by default. A drill's texts have `.ko` and `.en`: `why` explains the expected result, `otherwise` any other, and `single` a run
-with one replica.
+A drill's texts have `.ko` and `.en`: `why` explains the expected result, `otherwise` any other, and `single` a run with one
+replica.
 
 `control.fail(problem)` makes a run fail, and `control.offered` lists the drills that this site can run. The fixture `reading`
 sets who may read the site and each board (forum section). `./board` is the command-line tool, and "this board" means the whole

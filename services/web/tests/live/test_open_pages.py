@@ -1,7 +1,7 @@
 """Tests of live console pages: a page is rendered once for all of its viewers, who receive only the parts that changed.
 
-The console is the part of the site that shows the Kafka cluster. `pages.viewer(request)` connects an open browser page, and
-`pages.wake_up()` makes all pages render again. A message maps the names of a page's parts to their HTML.
+`pages.viewer(request)` connects an open browser page, and `pages.wake_up()` makes all pages render again. A message maps the
+names of a page's parts to their HTML.
 
 Each test defines an async `scenario`, and `play` runs it. A request is a WSGI environ, whose made-up key "reader" names the
 viewer for the fake site. A test calls `__aenter__()` directly where connecting must fail.

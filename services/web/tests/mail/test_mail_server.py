@@ -5,9 +5,6 @@ records mails in `texts` (plain text) and `received` (raw), and tried logins in 
 its error reply. `smtp._has_stored` caches whether settings are stored, so resetting it imitates another process. Stored settings
 are "paused" (unused) in a restored or copied site, so that a copy mails nobody.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`run_tasks()` stands in for the Celery worker.
-
 `smtp.load()` returns the server in use, or None, and `smtp.stored()` the saved one, even if it is paused. `smtp.is_tested()` says
 whether the server in use has accepted a test message. `server.up()` runs the test's server within a `with` block. In the form,
 `password_of_server` is the SMTP password, and leaving it empty means "keep the stored one".

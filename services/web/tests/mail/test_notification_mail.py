@@ -4,10 +4,8 @@ The notification service queues notifications, each with a `cause`: the key of w
 collector fetches them, stores a `MailItem` for each (`due_at` is its next attempt), and enqueues a task. The task asks the
 service for a `selection` of what the member may still read, and mails that at once or in a daily digest.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns each one's retry
-delay, or None if it needs no retry. `MailServer` records mails in `texts` (plain text) and `received` (raw), and `refusals` maps
-an SMTP command to its error reply. If `refused_text` is set, only mails that contain that text are refused.
+`MailServer` records mails in `texts` (plain text) and `received` (raw), and `refusals` maps an SMTP command to its error reply.
+If `refused_text` is set, only mails that contain that text are refused.
 """
 
 import email

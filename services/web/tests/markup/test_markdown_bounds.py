@@ -1,7 +1,6 @@
 """Property tests of the Markdown renderer: no word is lost, and both the work and the HTML grow linearly with the text.
 
-`soak_after(n, seeds)` leaves all seeds but the first n to the soak tier. A text that would take more than its budget of work is
-shown as plain text. The last tests cover `memoized`, the renderer's cache.
+A text that would take more than its budget of work is shown as plain text. The last tests cover `memoized`, the renderer's cache.
 """
 
 import random

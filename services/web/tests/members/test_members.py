@@ -1,12 +1,10 @@
 """Tests of members through the pages and the REST API: names, invitations, the member list, profiles and mentions.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `/mod` has the staff's pages. `/v1/accounts` signs up, and
-`/v1/tokens` logs in. "님" is a Korean honorific that may follow a mentioned name.
+`/mod` has the staff's pages. `/v1/accounts` signs up, and `/v1/tokens` logs in. "님" is a Korean honorific that may follow a
+mentioned name.
 
-`markdown` renders a text as a page does, with links for the mentioned members. `services` fakes the other services, and
-`services.article()` and `services.comment()` add data. `/members/names?q=` completes a name while it is typed.
+`markdown` renders a text as a page does, with links for the mentioned members. `/members/names?q=` completes a name while it is
+typed.
 """
 
 import io

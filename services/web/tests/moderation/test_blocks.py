@@ -1,13 +1,4 @@
-"""Tests of blocking: a member no longer sees what a blocked person writes, while everybody else still does.
-
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`.
-
-`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
-may change, and `services.now` has all data. `services.asked` lists the requests as (service, method, path). `/a/<id>` is a post,
-`/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
-"""
+"""Tests of blocking: a member no longer sees what a blocked person writes, while everybody else still does."""
 
 from collections.abc import Callable
 

@@ -1,11 +1,5 @@
 """Tests of the copy of a reported text, which survives edits and deletion until 30 days after staff have closed the report.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
-`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.down`
-names the services that fail.
-
 `/mod` is the staff's queue of reports. The report form's field `shown` is a signed copy of the text that the reporter saw. The
 staff's field `up_to` names the newest report on their page, so that a decision closes no later one. A purge erases deleted data
 from the database's files: its step "needed" asks whether there is any, and "after" erases it.

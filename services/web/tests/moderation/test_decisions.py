@@ -1,14 +1,5 @@
 """Tests of staff decisions (hide, lock, pin, move) as staff, authors and others see them, and of the public moderation log.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`.
-
-`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
-may change, and `services.now` has all data. `services.hold()` freezes read-view, the service that serves posts from a copy, as if
-its Kafka consumer lagged. `services.down` names the services that fail. `services.asked` lists the requests as (service, method,
-path). `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
-
 `services.release()` lets read-view catch up. Until then, pages apply a person's own recent changes, which the session remembers,
 to read-view's lists. Board 1 is "free", and board 2 is "questions". `/mod/...` are the staff's forms.
 """

@@ -1,12 +1,6 @@
 """Tests of reports: members report posts and comments, and staff work through the queue.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`.
-
-`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
-may change, and `services.now` has all data. `services.down` names the services that fail. `services.asked` lists the requests as
-(service, method, path). `/mod` is the queue, in which all reports about one text form one case.
+`/mod` is the queue, in which all reports about one text form one case.
 """
 
 from collections.abc import Callable

@@ -1,12 +1,5 @@
 """Tests of the staff page of an account: suspending it, removing all that it wrote, and making it staff.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
-`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.down`
-names the services that fail. `services.hold()` freezes read-view, the service that serves posts from a copy, as if its Kafka
-consumer lagged.
-
 A `Removal` row is the job that removes a member's texts in batches. The staff's request works on it for ROUND_SECONDS, and the
 worker continues it with `removals.resume_all()`, which returns whether more remains.
 """

@@ -1,8 +1,7 @@
 """Tests of the badge with the count of unseen notifications: rendered from memory, and streamed only to its own member.
 
 The notification service writes the counts to the Valkey hash COUNTS, and publishes each change as "<member id> <count>". `badges`
-is this process's copy, and `Feed` sends updates to open pages as server-sent events. `guest` is a browser that is not logged in,
-and `join(name)` returns one that is logged in to a new account. `services.asked` lists the requests to the (fake) other services.
+is this process's copy, and `Feed` sends updates to open pages as server-sent events.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
 """A post page asks the notification service only if the member has unread notifications about that post.
 
 Opening a post marks its notifications as read, by `service.read_thread`. To save that request, `unread_threads` has a bit filter
-for each member, in which a post with unread notifications sets bit `id % FILTER_BITS`. `join` returns a logged-in browser, and
-`services` fakes the other services.
+for each member, in which a post with unread notifications sets bit `id % FILTER_BITS`.
 """
 
 from collections.abc import Callable

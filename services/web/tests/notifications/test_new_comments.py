@@ -1,11 +1,7 @@
 """Tests of the marks for comments that are new since a member's last visit, in lists and in a thread.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
-`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.asked`
-lists the requests as (service, method, path). `/a/<id>` is a post's page, and `/b/free` its board's list. Visits are buffered in
-memory: `visits.write()` stores them as `Visit` rows, and `visits.waiting` returns those still buffered.
+`/a/<id>` is a post's page, and `/b/free` its board's list. Visits are buffered in memory: `visits.write()` stores them as `Visit`
+rows, and `visits.waiting` returns those still buffered.
 """
 
 import re

@@ -1,8 +1,7 @@
 """Tests of the notification pages while their service is down. tests/e2e/test_notifications.py uses the real service.
 
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
-other services, except for the notification service. A `ChangedBlocks` row names a member whose list of blocked people that
-service has yet to get; `blocks.send_all()` sends these lists, and returns whether it succeeded.
+`services` fakes the other services, except for the notification service. A `ChangedBlocks` row names a member whose list of
+blocked people that service has yet to get; `blocks.send_all()` sends these lists, and returns whether it succeeded.
 """
 
 import json

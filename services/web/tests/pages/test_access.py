@@ -1,9 +1,6 @@
 """Tests of the pages for restricted users: sign-up modes, invitations, suspensions, and rate limits on posting.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `Visitor("en")` is a new guest who reads English. `by=None`
-means the operator, who acts from the command line.
+`Visitor("en")` is a new guest who reads English.
 """
 
 import re

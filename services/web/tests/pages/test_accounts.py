@@ -1,10 +1,7 @@
 """Tests of the sign-up, login and logout pages: sessions, redirects, and forms whose session or CSRF token has expired.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `visitor.client.post` sends no token. `services.now.articles`
-has the posts in a fake of the other services. Pages are in Korean by default. The sample post has the title "제목" and the text
-"긴 글".
+`visitor.client.post` sends no token. `services.now.articles` has the posts in a fake of the other services. The sample post has
+the title "제목" and the text "긴 글".
 """
 
 import re

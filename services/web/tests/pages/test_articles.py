@@ -1,16 +1,7 @@
 """Tests of the pages for reading, writing, editing, deleting and liking an article, against fakes of the other services.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`.
-
-`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
-may change, and `services.now` has all data. `services.down` names the services that fail. `services.asked` lists the requests as
-(service, method, path). `services.hold()` freezes read-view, the service that serves posts from a copy, as if its Kafka consumer
-lagged. `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
-
-A post is an article. Pages are in Korean by default. Comments translate the site's own messages; other Korean strings are sample
-texts that a test writes and then looks for, such as "제목" (title) and "긴 글" (long text).
+A post is an article. Comments translate the site's own messages; other Korean strings are sample texts that a test writes and
+then looks for, such as "제목" (title) and "긴 글" (long text).
 """
 
 import gzip

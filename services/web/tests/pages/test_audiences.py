@@ -1,12 +1,5 @@
 """Tests of who can read what a member writes: the editor's warnings, the choice of a board, and the advertised feeds.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
-`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. The fixture
-`reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff), and says
-which board each post is on.
-
 The editor warns if a text mentions somebody who cannot read it, or links to an upload that its readers cannot open. An upload has
 the readers of the posts in which its owner has used it. The `Picture` model also holds attachments.
 """

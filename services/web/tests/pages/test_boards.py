@@ -1,10 +1,8 @@
 """Staff create boards, change them and put them in order; lists and menus follow at once.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the article service, which owns the boards. A
-board's slug is its address, as in `/b/free`. The slug "load" is reserved for the load generator's board, which no menu shows. The
-Korean board names are "산행" (hikes), "자유" (free talk) and "수다" (chat).
+`services` fakes the article service, which owns the boards. A board's slug is its address, as in `/b/free`. The slug "load"
+is reserved for the load generator's board, which no menu shows. The Korean board names are "산행" (hikes), "자유" (free talk)
+and "수다" (chat).
 """
 
 import re

@@ -1,15 +1,10 @@
 """Tests of the pages for writing, finding, editing and deleting comments and replies, against fakes of the other services.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`.
+`/a/<id>` is an article's page, with 100 comments on each page, and `/c/<id>` redirects to a comment's place there. A form's `key`
+is its idempotency key.
 
-`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
-may change, and `services.now` has all data. `services.down` names the services that fail. `/a/<id>` is an article's page, with
-100 comments on each page, and `/c/<id>` redirects to a comment's place there. A form's `key` is its idempotency key.
-
-Pages are in Korean by default. Comments translate the site's own messages; other Korean strings are sample texts that a test
-writes and then looks for, such as "댓글" (comment) and "답글" (reply).
+Comments translate the site's own messages; other Korean strings are sample texts that a test writes and then looks for, such as
+"댓글" (comment) and "답글" (reply).
 """
 
 import re

@@ -1,8 +1,6 @@
 """Tests of what crawlers and feed readers fetch: Atom feeds, the sitemap, robots.txt, and link previews.
 
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
-other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
-`services.now` has all data. `/a/<id>` is a post's page, and a like puts a post on the popular list.
+`/a/<id>` is a post's page, and a like puts a post on the popular list.
 """
 
 import re

@@ -3,9 +3,7 @@
 A session keeps what its member has just written, so that pages can show it before its event has been processed. A purge is the
 command that erases deleted data; its step "after" removes what was written before the purge began.
 
-The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
-`status`, `html`, the visible `text`, and a redirect's `location`. The phone number in a title stands for private data.
+The phone number in a title stands for private data.
 """
 
 import logging

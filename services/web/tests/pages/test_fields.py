@@ -2,10 +2,6 @@
 
 A "text" is a field that the writer types, and a "heading" is a text that lists show too. These tests fail when a field is
 declared but not handled everywhere. The export is a member's download of their data, and the console shows Kafka records.
-
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
-other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
-`services.now` has all data.
 """
 
 from collections.abc import Callable

@@ -1,9 +1,4 @@
-"""Tests of the front page's pagination.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
-backend services, and `services.article()` adds a post (an "article" in code).
-"""
+"""Tests of the front page's pagination."""
 
 import re
 from collections.abc import Callable

@@ -1,10 +1,7 @@
 """Tests of the list pages (home, boards, popular posts): content, sorting, pagination, and outages of other services.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-Pages are in Korean by default. `services` is an in-memory fake of the backend services, and `services.article()` adds a post (an
-"article" in code). read-view is the service that builds the lists of posts from Kafka events. Services named in `services.down`
-answer 503, and `services.asked` lists the requests that they got. /b/SLUG lists one board (a forum section): board 1 is "free",
-and board 2 is "questions". Korean titles are arbitrary test data.
+Services named in `services.down` answer 503, and `services.asked` lists the requests that they got. /b/SLUG lists one board (a
+forum section): board 1 is "free", and board 2 is "questions". Korean titles are arbitrary test data.
 """
 
 import html

@@ -1,7 +1,7 @@
 """Checks the stylesheet and templates: WCAG contrast in both themes with every accent, and no inline styles or scripts.
 
 A "token" is a CSS variable of _tokens.css, which has a colour for the light and one for the dark theme. The accent is the site's
-main colour, which staff choose. `guest` is an anonymous test client.
+main colour, which staff choose.
 """
 
 import math

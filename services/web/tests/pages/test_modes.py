@@ -1,11 +1,10 @@
 """Tests of the two modes of a board: "club", which hides Kafka, and "learner", which shows the console and lessons.
 
-"Board" here means a whole installation of the site. The console is the set of pages that show the Kafka cluster. BOARD_MODE
-(`settings.MODE`) fixes the mode; otherwise the mode stored in the database applies, and "" means that none was chosen.
+"Board" here means a whole installation of the site. BOARD_MODE (`settings.MODE`) fixes the mode; otherwise the mode stored in the
+database applies, and "" means that none was chosen.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services. Its `boards`, like `board.boards`, are the sections of the forum.
-A site is public if it has BOARD_PUBLIC_URL. The first migration of a new public site stores the mode "club".
+`services.boards`, like `board.boards`, are the sections of the forum. A site is public if it has BOARD_PUBLIC_URL. The first
+migration of a new public site stores the mode "club".
 """
 
 import os

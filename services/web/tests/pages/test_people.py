@@ -1,10 +1,7 @@
 """Tests of a member's profile page, with their posts and comments, and of the links that lead to it.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-Pages are in Korean by default. `services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a
-comment, and `now` holds the data. read-view is the service that builds the lists of posts from Kafka events. `services.hold()`
-freezes read-view, like a stalled consumer, until `release()`. Services named in `services.down` answer 503, and `services.asked`
-lists the requests that they got.
+`services.hold()` freezes read-view, like a stalled consumer, until `release()`. Services named in `services.down` answer 503, and
+`services.asked` lists the requests that they got.
 
 /u/NAME is a profile, /a/ID a post and /c/ID a comment. In the test data, 글 means "post" and 댓글 "comment".
 """

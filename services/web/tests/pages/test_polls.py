@@ -1,7 +1,6 @@
 """Polls on the pages: writing and editing one, voting, and the attendance list.
 
-`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
-other services, and `services.now` has their data.
+`services` fakes the other services, and `services.now` has their data.
 """
 
 import csv

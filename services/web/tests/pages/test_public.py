@@ -3,8 +3,6 @@
 These environment variables give the site's public address and its trusted reverse proxies. The console (pages that show the Kafka
 cluster) and the lessons (/learn) are open on a local site, and for staff only on a public one. FIRST_IS_STAFF makes the first
 account staff. BOARD_COMPOSE_ADDRESS is the host address on which Docker Compose publishes the site.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
 """
 
 import asyncio

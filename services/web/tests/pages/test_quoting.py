@@ -1,8 +1,4 @@
-"""Tests of quoting a post or a comment.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client. `services` is an in-memory
-fake of the backend services, whose `article()` adds a post and `comment()` a comment.
-"""
+"""Tests of quoting a post or a comment."""
 
 import re
 from html import unescape

@@ -1,8 +1,6 @@
 """Tests of saved posts: a member's private list of bookmarks.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
-backend services, and `services.article()` adds a post (an "article" in code). A post with a `hidden_reason` is hidden by staff.
+A post with a `hidden_reason` is hidden by staff.
 """
 
 import re

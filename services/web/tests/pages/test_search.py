@@ -1,9 +1,7 @@
 """Tests of the search page: the queries that it sends to a fake search service, and which results it shows to whom.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-Pages are in Korean by default. `services` fakes the backend services: `services.found` is the response to every search, and
-`services.searched` lists the queries received. Services named in `services.down` answer 503, and `services.asked` lists the
-requests that they got.
+`services` fakes the backend services: `services.found` is the response to every search, and `services.searched` lists the queries
+received. Services named in `services.down` answer 503, and `services.asked` lists the requests that they got.
 """
 
 from collections.abc import Callable

@@ -1,8 +1,6 @@
 """Tests of the site's name, tagline and rules, which staff edit.
 
 The form is at /mod/site. `current.site` is the process's cached copy of the `Site` row, so that pages need no query for it.
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. Pages are in Korean by default.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,6 +1,5 @@
 """Checks that times are unambiguous for readers in any time zone: each is shown as an age, or together with its zone.
 
-`services` is an in-memory fake of the backend services, and `services.article()` adds a post (an "article" in code).
 `Visitor(language)` wraps Django's test client. /b/free lists posts, and /a/ID shows one. The site's time zone is Seoul's (KST,
 UTC+9).
 """

@@ -1,9 +1,7 @@
 """Tests of how posts that a member has not opened are marked in lists, and counted for each board in the sidebar.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services, and `services.article()` adds a post (an "article" in code). Board 1 is
-"free", and board 2 is "questions". The `reading` fixture sets who may read which board. `unread.newest` is the cache of recent
-posts that the counts come from, and `visits.write()` flushes the buffer of opened posts to the database.
+Board 1 is "free", and board 2 is "questions". The `reading` fixture sets who may read which board. `unread.newest` is the cache
+of recent posts that the counts come from, and `visits.write()` flushes the buffer of opened posts to the database.
 """
 
 import re

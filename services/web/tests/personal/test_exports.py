@@ -1,11 +1,7 @@
 """Tests of the export file of a member's data: who may fetch it, and when it is deleted. `test_writings` checks its content.
 
-A member requests the export on PAGE, a background task writes it, and FILE downloads it. A purge is the job that erases deleted
-content from all files. It calls `export_files.erase`, because an export may hold deleted texts.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns each one's retry
-delay, or None if it needs no retry.
+A member requests the export on PAGE, a background task writes it, and FILE downloads it. A purge calls `export_files.erase`,
+because an export may hold deleted texts.
 """
 
 import json

@@ -1,11 +1,6 @@
 """Tests of account deletion in the web service. `test_writings` covers the removal of texts from the other services.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client.
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
-backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
-
-A `Departure` row marks a deleted account, a `Revocation` row invalidates its tokens, and `Decision` is the moderation log. The
-outbox is the table of events for Kafka. A purge is the job that erases deleted content from all files.
+A `Departure` row marks a deleted account, a `Revocation` row invalidates its tokens, and `Decision` is the moderation log.
 """
 
 from collections.abc import Callable

@@ -1,10 +1,7 @@
 """Tests of password reset links: made by staff, made by the operator, or mailed through a real SMTP server.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-Pages are in Korean by default. A request for a link stores a `ResetMail` row, and enqueues its task in the outbox table
-(`OutboxEvent`). `run_tasks()` stands in for the Celery worker: it runs the new tasks (all tasks with `again=True`), and returns
-each one's retry delay, or None if it needs no retry. `RetrySweeper` is the periodic job that enqueues lost tasks again. A used,
-expired or invalid link redirects to /reset/ended.
+A request for a link stores a `ResetMail` row, and enqueues its task in the outbox table (`OutboxEvent`). `RetrySweeper` is the
+periodic job that enqueues lost tasks again. A used, expired or invalid link redirects to /reset/ended.
 """
 
 import email

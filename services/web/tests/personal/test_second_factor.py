@@ -1,7 +1,4 @@
-"""Tests of the second factor at every way to a session or a token, and of the download of backups, which needs it.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client.
-"""
+"""Tests of the second factor at every way to a session or a token, and of the download of backups, which needs it."""
 
 import html
 import re

@@ -3,9 +3,8 @@
 Deleting an account leaves a `Departure` row, from which `AccountEraser` removes the member's posts, comments and likes in
 repeated rounds (`due_at` is the next one). A post on which others have commented stays, emptied, so that their thread survives.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client. `ask(method, url, user=...)`
-calls a service's REST API, and `server` is a real Valkey. `services` is a fake of the services, used here only to simulate an
-outage. Korean test data: 민지 is minji, 댓글 "comment", 본문 "body", 광고 "advertising".
+`ask(method, url, user=...)` calls a service's REST API, and `server` is a real Valkey. `services` is a fake of the services, used
+here only to simulate an outage. Korean test data: 민지 is minji, 댓글 "comment", 본문 "body", 광고 "advertising".
 """
 
 import itertools

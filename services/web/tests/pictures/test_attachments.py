@@ -1,11 +1,7 @@
 """Tests of attachments through the pages and the REST API: their names, who may download them, and when they are deleted.
 
 An attachment is a non-image file. It is stored like a picture, and a post links to it in Markdown; an `Address` is its URL.
-`removing.sweep()` is the hourly clean-up. A purge is the job that erases deleted content from all files. It calls
-`removing.erase_unused()`.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
+`removing.sweep()` is the hourly clean-up. A purge calls `removing.erase_unused()`.
 """
 
 import base64

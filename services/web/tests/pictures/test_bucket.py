@@ -1,11 +1,9 @@
 """Tests of storing pictures and data exports in an S3 bucket of a real MinIO or rclone: erasure, failures and moves.
 
-A purge is the job that erases deleted content from all files. It calls `removing.erase_unused` and `export_files.erase`, which
-must also delete old object versions, but no "foreign" objects, which the site did not write. `minio.keys(bucket)` lists every key
-that has a version or a delete marker left. `operations.probe` writes, reads and deletes a test file, and the `uploads` command
-manages the storage.
+A purge calls `removing.erase_unused` and `export_files.erase`, which must also delete old object versions, but no "foreign"
+objects, which the site did not write. `minio.keys(bucket)` lists every key that has a version or a delete marker left.
+`operations.probe` writes, reads and deletes a test file, and the `uploads` command manages the storage.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
 `photo()` is a test JPEG, and `shows_scene()` checks that an image shows it.
 """
 

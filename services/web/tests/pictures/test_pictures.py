@@ -1,11 +1,8 @@
 """Tests of pictures through the pages and the REST API: uploading them, who sees them, and when they are deleted.
 
 A picture is uploaded on its own, and shown wherever its owner's Markdown has its `Address`. `removing.sweep()` is the hourly
-clean-up. A purge is the job that erases deleted content from all files. It calls `removing.erase_unused()`, which raises
-NotErased if it cannot finish.
+clean-up. A purge calls `removing.erase_unused()`, which raises NotErased if it cannot finish.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
 Staff hide a text by giving it a `hidden_reason`, and services named in `services.down` answer 503. `scene()` is a blue test image
 with a red corner, `photo()` is that image as a phone's JPEG (sideways, with an EXIF orientation), and `shows_scene()` checks that
 an image shows it upright. Korean strings are arbitrary test data, except 사진 ("picture").

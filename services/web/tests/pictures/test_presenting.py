@@ -1,7 +1,5 @@
 """Tests of how uploads are shown: thumbnails in lists, galleries of pictures, cards for attachments, and avatars.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
 `photo()` is a test JPEG.
 """
 

@@ -1,9 +1,8 @@
 """Tests of how the server receives large upload bodies before Django sees them: limits, early rejection, and fair queueing.
 
 `receiving.Uploads` is the ASGI middleware under test. `Slots` and `FairQueue` limit concurrent uploads to `total`, and to `each`
-for one member; `Slots` rejects further uploads, and `FairQueue` makes them wait. A rejected form must show its text (긴 글,
-"long text") again. `join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest`
-is an anonymous one. `services` is an in-memory fake of the backend services.
+for one member; `Slots` rejects further uploads, and `FairQueue` makes them wait. A rejected form must show its text (긴 글, "long
+text") again.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
 """Tests of the staff's overview page: the set-up checklist, report cards, and waiting applicants.
 
 `staff` is a logged-in member of staff, and `join(name)` makes another logged-in `Visitor` (a wrapper of Django's test client).
-`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `services` is an in-memory fake of the
-backend services, and `services.article()` adds a post (an "article" in code). `current` caches the site's settings.
+`current` caches the site's settings.
 
 The checklist has six steps, which begin with "Choose" (the name), "Decide" (who reads and joins), "Make" (boards), "Invite"
 (members), and those for mail and backups. Applicants are new accounts that wait for approval.

@@ -1,8 +1,8 @@
 """Tests of the staff's settings page. Each section saves only its own fields, and environment variables take precedence.
 
 `staff` is a logged-in member of staff, `guest` an anonymous `Visitor` (a wrapper of Django's test client), and `join(name)` makes
-a member. `post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at`. `current.site` caches the
-site's settings, and `policy` is a stub of the article service's setting of who may read the site.
+a member. `current.site` caches the site's settings, and `policy` is a stub of the article service's setting of who may read the
+site.
 
 Two fields are called `mode`. On /mod/reading it is the sign-up mode (open, invitation or closed). On PAGE it is the site's mode:
 "club" hides Kafka, and "learner" shows lessons about it. `admission.take_variable()` applies BOARD_SIGN_UP, as every start does.

@@ -1,9 +1,7 @@
 """Tests of the staff's system page, which reports the health of the board: services, backups, purges, disk and mail.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services; those in `services.down` answer 503. `server` is a real Valkey. A purge
-is the job that erases deleted content from all files. The `board` command line tool keeps the purge's `History` in a `Record`,
-and leaves `notes` about the last backup and purge, which this page reads.
+`server` is a real Valkey. The `board` command line tool keeps the purge's `History` in a `Record`, and leaves `notes` about the
+last backup and purge, which this page reads.
 """
 
 import json

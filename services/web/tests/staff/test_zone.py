@@ -1,7 +1,7 @@
 """Tests of the site's time zone: where it is chosen, what follows it, and how it relates to the variable BOARD_ZONE.
 
-`staff` is a logged-in member of staff, and `guest` an anonymous `Visitor`. `services` is an in-memory fake of the backend
-services. `current` caches the site's settings. Without a choice the zone is Seoul's (KST, UTC+9).
+`staff` is a logged-in member of staff, and `guest` an anonymous `Visitor`. `current` caches the site's settings. Without a choice
+the zone is Seoul's (KST, UTC+9).
 """
 
 import re

@@ -1,10 +1,8 @@
 """Tests of read-your-own-writes: writers see their changes at once, even while read-view lags or is down.
 
-read-view is the service that builds the lists of posts from Kafka events. The writer's session remembers recent writes, and pages
-merge them in. A new post is marked 반영 중 ("pending") until its event is processed.
+The writer's session remembers recent writes, and pages merge them in. A new post is marked 반영 중 ("pending") until its event is
+processed.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
 `services.hold()` freezes read-view, like a stalled consumer, until `release()`; services in `services.down` answer 503.
 
 Korean test data: 글 "post", 먼저 있던 글 "earlier post", 방금 쓴 글 "just written", 처음 제목 "first title", 고친 제목 "edited

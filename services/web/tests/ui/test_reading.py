@@ -5,7 +5,6 @@ seconds (`lease`). The `reading` fixture fakes its source:
 `reading.set(site=audience, boards={id: audience}, posts={id: board id})` starts a new revision. Every route declares a `Rule`:
 OPEN to everybody, SITE and POSTS for those who may read the site, OWN for the caller's own data, and STAFF.
 
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
 `services` is an in-memory fake of the backend services, whose `answer` handles each request (a `Question`).
 """
 

@@ -3,9 +3,6 @@
 The request's headers tell who sent a form: another site (FOREIGN), this site (OWN), or it cannot be told (UNKNOWN). A form of
 unknown origin gets its text back, but no token. Tests post through `visitor.client`, which sends no CSRF token, and `Page` wraps
 the response.
-
-`join(name)` creates an account and returns a logged-in `Visitor`, a wrapper of Django's test client; `guest` is an anonymous one.
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
 """
 
 import re

@@ -1,10 +1,6 @@
 """Tests line splitting, batching, settings and the exit status of `tinykraft console-producer` against a real broker.
 
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
-address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)`
-returns an unused name. `free_address()` is an address where nothing listens. `get-offsets` prints `topic:partition:end offset`.
-The Korean words (one, two, three) are only samples of non-ASCII text.
+`get-offsets` prints `topic:partition:end offset`. The Korean words (one, two, three) are only samples of non-ASCII text.
 """
 
 import os

@@ -1,8 +1,6 @@
 """Tests the tables that `tinykraft consumer-groups --describe` prints, mostly from hand-made groups.
 
-Only the last test needs a broker. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a
-`tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to
-that broker. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+Only the last test needs a broker.
 """
 
 import pytest

@@ -1,11 +1,7 @@
 """Tests the new offsets that `--reset-offsets` computes, its parsing of times and durations, and its CSV files.
 
 This is an option of `tinykraft consumer-groups`. A plan maps (topic, partition) to a new offset. A scenario is, as in Kafka, the
-option that chooses the offset, such as `--to-earliest`. `within_ends` clamps a plan to the offsets that the logs have. The
-fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process,
-and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `cluster` is the commands'
-client, connected to that broker. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an
-unused name.
+option that chooses the offset, such as `--to-earliest`. `within_ends` clamps a plan to the offsets that the logs have.
 """
 
 import argparse

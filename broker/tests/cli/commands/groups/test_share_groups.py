@@ -1,9 +1,6 @@
 """Tests the errors of `tinykraft share-groups`, and its options beyond Kafka's tool. tests/conformance compares the rest.
 
-A share group (KIP-932) consumes like a queue, and has a start offset for each partition instead of a committed offset. The
-fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process,
-and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `make_topic(partitions=1)`
-creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+A share group (KIP-932) consumes like a queue, and has a start offset for each partition instead of a committed offset.
 """
 
 from ...conftest import Fresh, MakeTopic, Run

@@ -1,9 +1,7 @@
 """Tests the problems that `tinykraft migrate check` finds in a tinykraft cluster and in its nodes' properties files.
 
 The command checks whether the nodes can be replaced one at a time by Apache Kafka, or with `--back` by tinykraft, and prints the
-order and the next step. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command
-against it in this process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
-`make_topic(partitions=1)` creates a topic and returns its name. `Cluster` starts a separate cluster of real processes.
+order and the next step. `Cluster` starts a separate cluster of real processes.
 """
 
 from pathlib import Path

@@ -1,7 +1,7 @@
 """Tests that `tinykraft migrate check` reports TLS key stores that the other kind of broker would reject.
 
 The command checks whether a node can switch to Apache Kafka, or with `--back` to tinykraft, which cannot read Java key stores
-(JKS). The fixture `run` runs a command against a real broker. `WHOLE` is a complete and valid server.properties.
+(JKS). `WHOLE` is a complete and valid server.properties.
 """
 
 from pathlib import Path

@@ -1,10 +1,7 @@
 """Tests `tinykraft features` against the output of kafka-features.sh. Tests that change levels use a separate broker.
 
 A feature level is a number in the cluster metadata that switches a format or protocol on; the finalized level is the one in
-force. The levels of metadata.version also have release names: 30 is 4.3-IV0. The fixtures from `cli/conftest.py` share one real
-broker, node 1. `run(...)` runs a `tinykraft` command against it in this process, and returns `(status, out, err)`; `.lines` has
-the non-empty lines of `out`, with single spaces. `server=` names another address. `controller_address` is the address of its
-controller listener.
+force. The levels of metadata.version also have release names: 30 is 4.3-IV0.
 """
 
 from collections.abc import Iterator

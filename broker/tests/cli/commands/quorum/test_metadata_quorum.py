@@ -1,10 +1,6 @@
 """Tests `tinykraft metadata-quorum describe` on a real single node, and with faked responses of larger quorums.
 
-The quorum is the Raft group of controllers: voters elect its leader, and observers only fetch its log. The fixtures from
-`cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process, and returns
-`(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another address. `cluster` is
-the commands' client, connected to that broker. `controller_address` is the address of its controller listener. `free_address()`
-is an address where nothing listens.
+The quorum is the Raft group of controllers: voters elect its leader, and observers only fetch its log.
 """
 
 import re

@@ -1,7 +1,6 @@
 """Tests `decommission` and `rebalance` when ACLs hide topics. tests/conformance/test_reassignment.py tests their moves.
 
-`decommission` moves all replicas off a broker, and `rebalance` evens them out. The fixture `run` runs a `tinykraft` command and
-returns its status and output. `Cluster` starts real broker processes.
+`decommission` moves all replicas off a broker, and `rebalance` evens them out. `Cluster` starts real broker processes.
 """
 
 from functools import partial

@@ -1,9 +1,4 @@
-"""Tests the options of `tinykraft leader-election`, and how it reports the result for each partition.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
-`make_topic(partitions=1)` creates a topic and returns its name.
-"""
+"""Tests the options of `tinykraft leader-election`, and how it reports the result for each partition."""
 
 import json
 from pathlib import Path

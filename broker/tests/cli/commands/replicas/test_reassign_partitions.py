@@ -1,9 +1,4 @@
-"""Tests the files and options of the reassignment commands on one broker. tests/conformance tests real moves.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
-address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its name.
-"""
+"""Tests the files and options of the reassignment commands on one broker. tests/conformance tests real moves."""
 
 import json
 from functools import partial

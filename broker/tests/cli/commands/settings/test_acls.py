@@ -1,9 +1,4 @@
-"""Tests `tinykraft acls`, and other commands' errors when ACLs deny them. tests/conformance compares with kafka-acls.sh.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
-address.
-"""
+"""Tests `tinykraft acls`, and other commands' errors when ACLs deny them. tests/conformance compares with kafka-acls.sh."""
 
 from collections.abc import Iterator
 from functools import partial

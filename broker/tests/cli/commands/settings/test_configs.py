@@ -1,9 +1,4 @@
-"""Tests `tinykraft configs` against a real broker. The expected output is that of kafka-configs.sh.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
-`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
-"""
+"""Tests `tinykraft configs` against a real broker. The expected output is that of kafka-configs.sh."""
 
 from pathlib import Path
 

@@ -1,9 +1,4 @@
-"""Tests the output and the error messages of `tinykraft delete-records` against a real broker.
-
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
-`make_topic(partitions=1)` creates a topic and returns its name.
-"""
+"""Tests the output and the error messages of `tinykraft delete-records` against a real broker."""
 
 import json
 from pathlib import Path

@@ -1,9 +1,5 @@
 """Tests the filters and the output of `tinykraft get-offsets` against a real broker.
 
-The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
-process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
-address. `make_topic(partitions=1)` creates a topic and returns its name. `free_address()` is an address where nothing listens.
-
 Each line of the output is `topic:partition:offset`.
 """
 

@@ -3,8 +3,7 @@
 A purge runs in two steps, before and after Kafka's log is truncated. `before` waits until the outbox (the table of events for
 Kafka) has sent its rows. `after` deletes the sent rows, blanks the request hashes (`digest`) of idempotency keys, and scrubs the
 database's files; on PostgreSQL that rewrites tables with VACUUM FULL. `claim` stores an idempotency key, and returns None for a
-new key, or else the id of the earlier request's object. The fixture `database` runs a test on SQLite and again on PostgreSQL,
-unless the test is parametrized with one of them.
+new key, or else the id of the earlier request's object.
 """
 
 import io

@@ -2,8 +2,7 @@
 
 A key begins with its number, a value with its version, both of two bytes.
 
-`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one. `API_KEY` is a key's
-number.
+`API_KEY` is a key's number.
 """
 
 from uuid import UUID

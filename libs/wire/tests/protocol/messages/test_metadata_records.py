@@ -2,8 +2,7 @@
 
 Each hex string is a value in `__cluster_metadata`: the frame version 1, the record's type, its version, and the record.
 
-`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one. A record class's `API_KEY`
-is its type number.
+A record class's `API_KEY` is its type number.
 """
 
 from typing import Any

@@ -1,7 +1,4 @@
-"""Tests the KRaft control records against bytes that Apache Kafka 4.3.1 wrote to its metadata log and bootstrap snapshot.
-
-`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one.
-"""
+"""Tests the KRaft control records against bytes that Apache Kafka 4.3.1 wrote to its metadata log and bootstrap snapshot."""
 
 from sample_messages import body_bytes
 from tinykraft_wire.protocol.codec import decode
