@@ -1,6 +1,6 @@
 """Keeps removed public names importable for outside code. `_aliases` redirects their old paths here; the broker uses none."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 from uuid import UUID
 
@@ -8,13 +8,21 @@ from tinykraft_wire.protocol.acls import ResourceType
 
 from tinykraft.authorizer.port import SUPPORTED
 from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import finish
 from tinykraft.config import BrokerConfig
 from tinykraft.config.security import SecurityProtocol
+from tinykraft.log.file_names import LOG, OFFSET_INDEX, TIME_INDEX
+from tinykraft.log.partition_log import AppendInfo
+from tinykraft.log.producer_recovery import rebuild_aborted_in_steps, recall_unreplicated_in_steps
+from tinykraft.log.producer_state import ProducerState
+from tinykraft.log.segment import Segment
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
 from tinykraft.replication.manager import ReplicaManager
+from tinykraft.replication.partition import Partition
 from tinykraft.server.services import Controller
+from tinykraft.storage.port import Storage
 
 NOT_APPENDED = -1  # Stood in for the offset of records that could not be appended.
 PROTOCOLS = tuple(SecurityProtocol)
@@ -22,6 +30,9 @@ TOPIC_OPERATIONS, GROUP_OPERATIONS = SUPPORTED[ResourceType.TOPIC], SUPPORTED[Re
 CLUSTER_OPERATIONS = SUPPORTED[ResourceType.CLUSTER]  # Like the two above, a bit field of the valid ACL operations.
 CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
 SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
+SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
+PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.check.interval.ms.
+Appended = tuple[Partition, AppendInfo]  # Where a batch was appended.
 
 
 class NodeOffsetsLog(NodeCoordinatorLog):
@@ -36,6 +47,14 @@ class NodeOffsetsLog(NodeCoordinatorLog):
 def topic_id_of(image: MetadataImage, name: str) -> UUID | None:
     topic = image.topics.get(name)
     return topic.topic_id if topic is not None else None
+
+
+def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
+    return finish(rebuild_aborted_in_steps(storage, directory, segments, doubtful))
+
+
+def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
+    finish(recall_unreplicated_in_steps(storage, directory, segments, state, offset))
 
 
 Function = Callable[..., Any]

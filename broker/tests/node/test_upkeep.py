@@ -10,7 +10,9 @@ from tinykraft.clock.grace_period import GRACE_MS, PAUSE_MS
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
-from tinykraft.node.upkeep import PRODUCER_EXPIRATION_CHECK_MS, Upkeep
+from tinykraft.node.upkeep import Upkeep
+
+PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.check.interval.ms.
 
 
 class Parts:

@@ -1,6 +1,7 @@
 """Maps former names of this package to their current ones, so that old imports and calls keep working (`tinykraft_wire.aliases`).
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
+`upkeep.purging.task.completing_waiting_tasks` is also kept only for released programs.
 """
 
 ALIASES = {

@@ -8,7 +8,6 @@ SNAPSHOT = ".snapshot"
 DELETED = ".deleted"
 # A segment that compaction is still writing, and a complete one that is replacing the old segments.
 CLEANED, SWAP = ".cleaned", ".swap"
-SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
 INDEX_SUFFIXES = (OFFSET_INDEX, TIME_INDEX, TXN_INDEX)
 # Files that a crash has left behind, which recovery deletes.
 LEFTOVER_SUFFIXES = (DELETED, ".tmp", CLEANED)

@@ -127,14 +127,10 @@ def rebuild_producers(
     return state
 
 
-def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
-    """Rebuild the transaction indexes of the `doubtful` segments. Return whether the replay saw a transaction."""
-    return finish(rebuild_aborted_in_steps(storage, directory, segments, doubtful))
-
-
 def rebuild_aborted_in_steps(
     storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]
 ) -> Steps[bool]:
+    """Rebuild the transaction indexes of the `doubtful` segments. Return whether the replay saw a transaction."""
     bases = {segment.base_offset for segment in doubtful}
     state, start = yield from _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
@@ -147,17 +143,13 @@ def rebuild_aborted_in_steps(
     return state.has_transactions or any(segment.aborted is not None for segment in doubtful)
 
 
-def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
+def recall_unreplicated_in_steps(
+    storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int
+) -> Steps[None]:
     """Make `state` hold back the last stable offset for transactions with markers at or after `offset`, the high watermark.
 
     A snapshot lists only open transactions, so those that ended between `offset` and the snapshot must be replayed.
     """
-    finish(recall_unreplicated_in_steps(storage, directory, segments, state, offset))
-
-
-def recall_unreplicated_in_steps(
-    storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int
-) -> Steps[None]:
     seen_from = state.transactions.seen_from
     if offset >= seen_from:
         return

@@ -10,8 +10,6 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.node.internal_logs import MARKER_FLUSH_MS, InternalLogs
 from tinykraft.replication.manager import ReplicaManager
 
-PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of its setting; only earlier releases use this name.
-
 
 class Upkeep:
     def __init__(

@@ -1,4 +1,7 @@
-"""Maps former names in this package to their current ones, so that old imports keep working (`tinykraft_wire.aliases`)."""
+"""Maps former names in this package to their current ones, so that old imports keep working (`tinykraft_wire.aliases`).
+
+The field `tasks.in_flight.Delivery.renew_at` is also kept only for released programs.
+"""
 
 ALIASES = {  # A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)".
     "tinykraft_celery.bindings": "tinykraft_celery.channels.bindings",

@@ -31,7 +31,6 @@ from tinykraft_wire.record.compression import ZSTD
 
 from tinykraft.authorizer.port import WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.clock.slices import Steps
-from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.validation import (
     SMALL_BATCH_BYTES,
     RecordValidationError,
@@ -59,7 +58,6 @@ from tinykraft.server.services import (
 )
 
 VALID_ACKS = (-1, 0, 1)
-Appended = tuple[Partition, AppendInfo]  # where a batch was appended; only earlier releases use this name
 # The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
 Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request version with each feature
