@@ -43,6 +43,10 @@ def _deliveries(ranges: list[Values]) -> dict[int, int]:
     return {offset: each["delivery_count"] for each in ranges for offset in range(each["first_offset"], each["last_offset"] + 1)}
 
 
+def _partitions(topics: list[Values]) -> list[str]:
+    return sorted(repr(partition) for topic in topics for partition in topic["partitions"])
+
+
 def _sent(difference: Difference, *names: str) -> list[Any]:
     return find(difference.step.values, *names)
 
@@ -151,6 +155,14 @@ KNOWN = (
             )
         ),
         reason="Both refuse such a client, and bad input gets a clear error here.",
+    ),
+    Known(
+        "A Fetch response has one entry for each topic.",
+        "A topic can have several, as when one of its partitions does not exist.",
+        "Do not let a topic's entry replace an earlier one.",
+        kinds=("Fetch responses: fewer here",),
+        when=lambda difference: _partitions(difference.kafka) == _partitions(difference.ours),
+        reason="The partitions and their results are the same, and the protocol does not say how they are grouped.",
     ),
     Known(
         "A response ends with a whole batch, so a later partition that gets no records has null for its aborted transactions.",
@@ -272,6 +284,11 @@ KNOWN = (
         "Either can stall the rebalance for good.",
         "Use the assignors of a client library, or test on Kafka too.",
         reason="Kafka means to ignore such a subscription, but fails with an exception. Sequences send neither.",
+    ),
+    Known(
+        "A consumer that joins without a subscription leaves the others their partitions.",
+        "Just after another member has left, it can cost all members their partitions.",
+        reason="Kafka then takes all subscriptions for equal, and uses the empty one. Sequences do not join so at that moment.",
     ),
     Known(
         "A share group's first member gets its partitions on joining.",

@@ -29,6 +29,7 @@ class ConsumerGroups(Offsets):
         # If a member rejoins with another instance id, Kafka looks for its target under that id, and finds none. A member
         # without an id gets a random one, on which the assignment depends.
         keep += [] if epoch else ["instance_id", "member_id"]
+        keep += ["subscribed_topic_names"] if self.has_left and not epoch else []  # It must not be empty (`known.py`).
         answer = self.send("ConsumerGroupHeartbeat", keep=keep, **identity, **values)
         self.epochs[member] = max(0, answer["member_epoch"]) if succeeded(answer) else self.pick(0, self.epochs[member])
         self.has_left = not (succeeded(answer) and self.epochs[member])

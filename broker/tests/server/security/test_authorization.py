@@ -106,6 +106,11 @@ def test_producer_id_requires_topic_write_or_idempotent_write(node: Node, right:
     assert codes([User(node).ask(request, 5)]) == ["NONE"]
 
 
+def test_a_missing_transactional_id_is_refused_before_the_topic(node: Node) -> None:
+    request = produce_request("t", batch(producer_id=1, producer_epoch=0, base_sequence=0, transactional=True))
+    assert codes(User(node).ask(request, 12).responses[0].partition_responses) == ["TRANSACTIONAL_ID_AUTHORIZATION_FAILED"]
+
+
 def test_a_transaction_shows_only_topics_that_may_be_described(node: Node) -> None:
     node.topic("u")
     node.ask(FindCoordinatorRequest(key_type=1, coordinator_keys=["x"]))

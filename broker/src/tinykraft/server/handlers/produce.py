@@ -129,13 +129,10 @@ def _charge_quota(context: RequestContext, broker: BrokerServices) -> None:
 
 
 def _take_denied(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Admissions:
-    """Drop the records that the client may not write, so that they are never decoded, and return their errors.
-
-    A transactional batch without a transactional id is left to `admit`.
-    """
+    """Drop the records that the client may not write, so that they are never decoded, and return their errors."""
     allows, transactional_id = broker.authorizer.allows, request.transactional_id
-    is_transactional = transactional_id is not None and has_transactional_batch(request)
-    is_id_denied = is_transactional and not allows(context, WRITE_TRANSACTION, transactional_id or "")
+    is_transactional = has_transactional_batch(request)
+    is_id_denied = is_transactional and (transactional_id is None or not allows(context, WRITE_TRANSACTION, transactional_id))
     denied: Admissions = {}
     for topic in request.topic_data:
         name = _name_of(topic, context, broker)
