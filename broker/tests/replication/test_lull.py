@@ -1,7 +1,7 @@
-"""Tests of adaptive fetch waits (`lull`): when enabled, a fetch waits its full time only while the whole broker is idle.
+"""Tests of adaptive fetch waits (`lull`): when enabled, long waits end whenever clients may have to fetch something else.
 
-A lull begins `QUIET_AFTER_MS` after the last append or metadata change. Outside a lull, a fetch waits at most `SHORT_WAIT_MS`, so
-that a client that must fetch something else after such a change is not stuck in a long poll.
+A lull begins `QUIET_AFTER_MS` after the last append or metadata change. For that long after a metadata change, a fetch waits at
+most `SHORT_WAIT_MS`.
 
 `request(wanted(topic, offset))` builds a Fetch, and `BY_NAME` is a version of it that uses topic names. `World` is a follower's
 fetcher, whose requests are collected in `asked`.
@@ -13,6 +13,11 @@ from collections.abc import Iterator
 import pytest
 from tinykraft.log import checkpoints
 from tinykraft.replication.lull import QUIET_AFTER_MS, SHORT_WAIT_MS, Lull
+from tinykraft_wire.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
 
 from ..server.handlers.test_fetch import BY_NAME, request, wanted
 from ..server.world import Node, running
@@ -64,10 +69,10 @@ def test_high_watermarks_are_written_in_a_lull_only_until_a_write_succeeds(quiet
     assert outcomes == ["unneeded"]
 
 
-def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
+def test_waits_are_short_for_a_while_after_a_metadata_change(quiet: Node) -> None:
     quiet.pass_time(until_tick(quiet))
     assert waits(quiet, LONG_MS)
-    quiet.produce("other", b"a")
+    quiet.topic("new")
     assert waits(quiet, SHORT_WAIT_MS)
     quiet.pass_time(QUIET_AFTER_MS)
     quiet.pass_time(until_tick(quiet))
@@ -76,24 +81,45 @@ def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
 
 
 @pytest.mark.parametrize("is_on", [True, False])
-@pytest.mark.parametrize("event", ["record", "metadata"])
-def test_activity_on_another_topic_ends_a_long_wait_if_enabled(quiet: Node, event: str, is_on: bool) -> None:
+def test_a_metadata_change_ends_a_long_wait_if_enabled(quiet: Node, is_on: bool) -> None:
     quiet.services.replicas.lull.is_on = is_on
     quiet.pass_time(until_tick(quiet))
     asked = quiet.send(request(wanted("read", 0), max_wait_ms=LONG_MS), BY_NAME)
     quiet.pass_time(1000)
-    if event == "record":
-        quiet.produce("other", b"a")
-    else:
-        quiet.topic("new")
+    quiet.topic("new")
     quiet.pass_time(0)
     assert len(asked.answers) == is_on
     quiet.pass_time(LONG_MS)
     assert len(asked.answers) == 1
 
 
-def test_fetch_with_min_bytes_above_one_keeps_its_long_wait(quiet: Node) -> None:
+def test_a_record_of_another_topic_ends_the_lull_but_no_wait(quiet: Node) -> None:
+    asked = quiet.send(request(wanted("read", 0), max_wait_ms=10 * LONG_MS), BY_NAME)
     quiet.produce("other", b"a")
+    assert not quiet.services.replicas.lull.is_quiet
+    assert waits(quiet, LONG_MS)
+    assert not asked.answers
+
+
+@pytest.mark.parametrize("is_on", [True, False])
+def test_offset_commits_end_the_long_waits_once_and_a_little_later(quiet: Node, is_on: bool) -> None:
+    quiet.services.groups.ensure_topic()
+    quiet.pass_time(2 * QUIET_AFTER_MS)
+    quiet.pass_time(until_tick(quiet))
+    quiet.services.replicas.lull.is_on = is_on
+    asked = quiet.send(request(wanted("read", 0), max_wait_ms=LONG_MS), BY_NAME)
+    topic = OffsetCommitRequestTopic(name="read", partitions=[OffsetCommitRequestPartition()])
+    for group in "ab":
+        quiet.ask(OffsetCommitRequest(group_id=group, topics=[topic]), 8)
+        quiet.pass_time(SHORT_WAIT_MS // 4)
+    assert not asked.answers
+    quiet.pass_time(SHORT_WAIT_MS // 2)
+    assert len(asked.answers) == is_on
+    assert waits(quiet, LONG_MS)
+
+
+def test_fetch_with_min_bytes_above_one_keeps_its_long_wait(quiet: Node) -> None:
+    quiet.topic("new")
     assert waits(quiet, LONG_MS, min_bytes=2)
 
 

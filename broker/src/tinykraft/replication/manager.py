@@ -73,7 +73,7 @@ class ReplicaManager:
         self._purgatory = Purgatory(clock, followers_serve_consumers=self.is_rack_aware)
         self._flusher = Flusher(clock, self._flushed)
         self._group_commit = GroupCommit(clock, self._pass_on)
-        self.lull = Lull(clock)  # Caps how long fetches wait, unless the broker is idle. `disturb` reports activity.
+        self.lull = Lull(clock)  # Limits how long fetches wait. `disturb` and `appended` report activity.
         self._make_fetcher = make_fetcher
         self._fetchers = Fetchers(config, self._new_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
@@ -195,7 +195,7 @@ class ReplicaManager:
             self._group_commit.appended(partition, info.first_offset, size)
         else:
             self._pass_on(partition)
-        self.lull.disturb()
+        self.lull.appended(partition.topic)
         return info
 
     def _pass_on(self, partition: Partition) -> None:
@@ -207,7 +207,8 @@ class ReplicaManager:
         self._flusher.check(partition)
         if partition.consumers:
             self._purgatory.progressed(partition)
-        self.lull.disturb()
+        if partition.high_watermark < partition.log.log_end_offset:  # Otherwise the response had only a new high watermark.
+            self.lull.appended(partition.topic)
 
     def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
         """Call back with NONE once this node has done any fsync that flush.messages requires, or with an error."""

@@ -205,7 +205,7 @@ class PendingFetch:
         if self._timer is None:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
             if self._min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
-                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)  # may shorten it unless the broker is idle
+                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)  # may shorten it
             self._timer = self._context.timer or LazyTimer(self._broker.clock)
             self._timer.set(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.try_complete, self._finish)
