@@ -46,7 +46,8 @@ PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = la
 def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
     """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
-    settings = mail.environment | {"BOARD_SIGN_UP": "invitation"} | (environment or {})
+    # The test learns from the committed offsets that a step's events have arrived.
+    settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_COMMIT_INTERVAL_MS": "1"} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
         run = Run(board, mail, directory, seed, races=races)
         try:

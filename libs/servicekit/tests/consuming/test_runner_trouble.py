@@ -269,7 +269,7 @@ def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_o
 
     def commit_position(partition: int, offset: int, *, asynchronous: bool = True) -> None:
         consumer._next[topic, partition] = offset
-        consumer._uncommitted.add((topic, partition))
+        consumer._commit_at_once([(topic, partition)])  # So the interval does not hold it back.
         consumer._commit(Kafka(), consumer._next, asynchronous=asynchronous)
 
     commit_position(0, 5)

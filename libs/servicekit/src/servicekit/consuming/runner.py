@@ -1,9 +1,10 @@
 """The consumer loop of one group: it polls Kafka, applies each event to a projection (read model), and then commits the offset.
 
 The position (next offset) in the projection's store decides where reading continues. Kafka's committed offset only follows it, so
-that tools can show the lag. It also follows backwards, if the store was emptied, rebuilt or restored. A record is done when its
-effect, or its dead letter, is stored. A `Step` is a compare-and-set of one position, and `store.skip` makes one without an
-effect. `crash_points.reach` does nothing, except in tests that kill the process there.
+that tools can show the lag: at once after a quiet time, a seek or a rebalance, and otherwise at an interval (ADR 0145). It also
+follows backwards, if the store was emptied, rebuilt or restored. A record is done when its effect, or its dead letter, is stored.
+A `Step` is a compare-and-set of one position, and `store.skip` makes one without an effect. `crash_points.reach` does nothing,
+except in tests that kill the process there.
 
 Failures are handled by kind:
 
@@ -15,6 +16,7 @@ Failures are handled by kind:
 """
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -51,7 +53,7 @@ from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.runtime import crash_points, kafka_config
 from servicekit.runtime.linger import Linger
-from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
+from servicekit.runtime.project import bootstrap_servers, commit_interval_ms, consumer_stall_seconds, fetch_wait_ms, kafka_options
 from servicekit.telemetry.events import processed_batch, processing
 
 log = logging.getLogger(__name__)
@@ -59,8 +61,8 @@ BATCH = 200
 POLL_SECONDS = 0.2
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
-# After this many seconds without a record, each poll waits until the next check, to save CPU time. A record ends a poll at once.
-QUIET_SECONDS = 5.0
+# After this many seconds without a record, a poll waits until the next check or commit, to save CPU time. A record ends it.
+QUIET_SECONDS = 0.1
 # A check may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.
 EARLY_SECONDS = 0.01
 METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS  # How soon new partitions of a topic are found.
@@ -154,6 +156,8 @@ class GroupConsumer:
         # Whether an asynchronous commit is in flight. Only one is allowed: while the coordinator moves, librdkafka would queue
         # the commits and send them half a second apart, with outdated positions.
         self._committing = False
+        self._commit_seconds = commit_interval_ms() / 1000
+        self._commit_at = 0.0  # The earliest time of the next asynchronous commit.
         self._gaps: dict[Partition, int] = {}  # The offset that was last read instead of the expected one, for `_check_gap`.
         self._lost_the_store = False  # Whether the store was down during an assignment, so that `_next` has placeholders.
         self._checked_at = 0.0
@@ -247,7 +251,7 @@ class GroupConsumer:
             self._continuity.assigned()
         try:
             positions = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
-            self._uncommitted |= positions.keys()
+            self._commit_at_once(positions)
         except DependencyDown as error:
             log.warning("no positions: %s", error)
             # The assignment has to be accepted anyway. `_poll_once` then drops what was read, and waits for the store.
@@ -277,11 +281,18 @@ class GroupConsumer:
             self._paused -= lost_while_paused
             consumer.resume([TopicPartition(*partition) for partition in lost_while_paused])
 
+    def _commit_at_once(self, partitions: Iterable[Partition]) -> None:
+        """Have this poll commit these partitions, without waiting for the interval."""
+        self._uncommitted.update(partitions)
+        self._commit_at = 0.0
+
     def _commit(self, consumer: Consumer, partitions: Iterable[Partition], *, asynchronous: bool) -> None:
-        """Commit the uncommitted positions of these partitions. An asynchronous commit is skipped while another is in flight."""
-        pending = self._uncommitted & set(partitions) & self._next.keys()
-        if not pending or (asynchronous and self._committing):
+        """Commit the uncommitted positions of these partitions. An asynchronous commit waits for the last one, and its turn."""
+        pending, now = self._uncommitted & set(partitions) & self._next.keys(), time.monotonic()
+        if not pending or (asynchronous and (self._committing or now < self._commit_at - EARLY_SECONDS)):
             return
+        # The intervals of all groups on a machine end together, so that their commits wake the brokers only once.
+        self._commit_at = ((now + EARLY_SECONDS) // self._commit_seconds + 1) * self._commit_seconds
         offsets = [TopicPartition(*partition, self._next[partition]) for partition in sorted(pending)]
         self._uncommitted -= pending
         try:
@@ -299,13 +310,13 @@ class GroupConsumer:
         failed = {(p.topic, p.partition): error or p.error for p in partitions if error is not None or p.error is not None}
         if failed:
             log.warning("the offsets were not committed: %s", next(iter(failed.values())))
-            self._uncommitted |= failed.keys() & self._next.keys()
+            self._commit_at_once(failed.keys() & self._next.keys())
 
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
         """Poll, process the messages and due retries, and commit. Recovers from a moved position and from a store's outage."""
-        is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
-        quiet_seconds = self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0  # Until the next check.
-        timeout_seconds = max(POLL_SECONDS, quiet_seconds)
+        due_at = min(self._checked_at + CHECK_SECONDS, self._commit_at if self._uncommitted else math.inf)
+        is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS
+        timeout_seconds = max(POLL_SECONDS, due_at - time.monotonic() if is_quiet else 0)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
         self._protocol.check_fatal(messages)
         if self._missing is not None:
@@ -320,11 +331,15 @@ class GroupConsumer:
             if self._lost_the_store:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
-                self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
+                # A recreated topic nearly always shows as a jump of the offsets. Without one, a periodic check suffices.
+                first_offsets = {_partition_of(message): message.offset() for message in reversed(messages)}
+                self._continuity.check_ids(consumer, list(self._next), is_idle=first_offsets.items() <= self._next.items())
             self._process_or_skip(consumer, messages, stop)
             self._retry_due(consumer, stop)
             # The client reports an unknown end as a negative offset.
-            self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
+            reached = {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
+            self._caught_up |= reached
+            self._at_end |= reached  # librdkafka says so only with the next response, which a long poll delays.
             self._check_progress(consumer, is_idle=not messages)
         except PositionMoved as error:
             log.warning("the projection has another position: %s", error)
@@ -407,7 +422,7 @@ class GroupConsumer:
             # report the end again as soon as the leader responds.
             for topic, number in self._at_end:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
-            self._uncommitted |= self._at_end  # `_reposition` explains why a seek needs a commit.
+            self._commit_at_once(self._at_end)  # `_reposition` explains why a seek needs a commit.
             self._at_end, self._ends_are_uncertain = set(), False
         store = self._projection.store
         finished = self._at_end | (self._caught_up & self._next.keys())
@@ -476,7 +491,6 @@ class GroupConsumer:
         if partition not in self._next:  # The partition was revoked after this message was fetched.
             return
         if error is not None:  # The end of the partition.
-            self._projection.store.mark_ends([partition])
             self._at_end.add(partition)
             return
         self._at_end.discard(partition)
@@ -549,7 +563,7 @@ class GroupConsumer:
         """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""
         stored = self._projection.store.begin(self._next)
         # Commit even unchanged positions. A seek waits for the pending Fetch, and a commit makes our broker end it (ADR 0060).
-        self._uncommitted |= stored.keys()
+        self._commit_at_once(stored)
         self._retries.waiting = {key: waiting for key, waiting in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False
         self._at_end, self._caught_up = set(), set()

@@ -85,6 +85,11 @@ def fetch_wait_ms() -> int:
     return int(getattr(settings, "KAFKA_FETCH_WAIT_MS", 500))
 
 
+def commit_interval_ms() -> int:
+    """KAFKA_COMMIT_INTERVAL_MS: how often a busy consumer commits its offsets, which serve only to show its lag."""
+    return max(1, int(getattr(settings, "KAFKA_COMMIT_INTERVAL_MS", 2000)))
+
+
 def prefers_consumer_protocol() -> bool:
     """KAFKA_PREFERS_CONSUMER_PROTOCOL: whether consumers use KIP-848 where the cluster offers it.
 

@@ -23,7 +23,8 @@ from servicekit.upkeep.republishing.tables import Publisher, configured_publishe
 
 log = logging.getLogger("servicekit.republishing.watch")
 INTERVAL_SECONDS = 5.0
-# The interval while the log is unchanged and nobody checks /readyz. An examination costs two requests for each partition.
+# The interval while no fault is known and nobody checks /readyz. An examination costs two requests for each partition, and the
+# relay itself notices at once if its events land at offsets that were taken.
 IDLE_INTERVAL_SECONDS = 30.0
 # The time limit of one examination, so that the worker can stop promptly.
 READING_SECONDS = 1.0
@@ -58,10 +59,9 @@ class LogWatch:
                         close_old_connections()
                         previous_ranges = examiner.ranges  # the offsets that each partition had
                         if self.check(examiner):  # an unfinished examination continues without a pause
-                            is_idle = examiner.ranges == previous_ranges and self._warning is None
-                            if is_idle:
+                            if examiner.ranges == previous_ranges and self._warning is None:
                                 examiner.close()
-                            self._pause(stop, is_idle=is_idle)
+                            self._pause(stop, is_idle=self._warning is None)
             except (KafkaException, TopicMissing, Error) as error:
                 log.debug("the log was not compared with the database: %s", error)
                 stop.wait(INTERVAL_SECONDS)
