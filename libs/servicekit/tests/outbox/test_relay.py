@@ -24,6 +24,7 @@ from servicekit.db import pruning
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import DeliveryFailed, Relay
+from statements import statements_of
 from waiting import wait_until
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -396,3 +397,11 @@ def test_an_idle_relay_keeps_its_connection_and_replaces_a_lost_one(
         assert (relay.problem(), len(opened)) == (None, 2)
         connection.close()
     assert unsent() == []
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_statements_of_a_batch(relay: Relay, database: object, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "hold", lambda holder: True)  # The lease is renewed by the clock.
+    write("1", "a")
+    sent = statements_of(relay.drain_once)
+    assert [statement.split()[0] for statement in sent] == ["SELECT", "SELECT", "SELECT", "BEGIN", "UPDATE", "COMMIT"]

@@ -16,6 +16,13 @@ def rows(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> list[tuple[An
         return list(cursor.fetchall())
 
 
+def execute(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> int:
+    """Run a statement that writes, and return how many rows it has changed. Raises DatabaseError if it fails."""
+    with connections[using].cursor() as cursor:
+        cursor.execute(sql, values)
+        return int(cursor.rowcount)
+
+
 def places(values: Collection[Any]) -> str:
     """Return the placeholders for these values in an `IN (...)` clause. An empty list matches nothing."""
     return ", ".join(["%s"] * len(values)) or "NULL"

@@ -3,10 +3,16 @@
 import hashlib
 from collections.abc import Iterable, Sequence
 
+from django.db import connections
 from django.db.models import QuerySet
+from django.utils import timezone
 
+from servicekit.db import plain_sql
 from servicekit.envelope import Envelope
 from servicekit.inbox.models import EVENT_ID_MAX, ConsumedEvent, database
+
+_INSERT = """INSERT INTO consumed_event (event_id, source, consumed_at) SELECT %s, %s, %s
+    WHERE NOT EXISTS (SELECT 1 FROM consumed_event WHERE event_id = %s) ON CONFLICT DO NOTHING"""
 
 
 def _events() -> QuerySet[ConsumedEvent]:
@@ -23,14 +29,19 @@ def note(envelope: Envelope) -> str | None:
     Ids are unique only per source (publisher). The key is the id, or a digest of source and id if the id is too long or taken.
     """
     digest = _digest(envelope)
-    defaults = {"source": envelope.source}
-    if len(envelope.id) <= EVENT_ID_MAX and not exists(digest):  # An event that is stored under its digest is a duplicate.
-        row, is_new = _events().get_or_create(event_id=envelope.id, defaults=defaults)
+    if len(envelope.id) <= EVENT_ID_MAX:
+        if _insert(envelope.id, envelope.source, digest):
+            return envelope.id
         # Rows of earlier releases have an empty source, which matches any. If another source has this id, use the digest.
-        if row.source in ("", envelope.source):
-            return envelope.id if is_new else None
-    _, is_new = _events().get_or_create(event_id=digest, defaults=defaults)
-    return digest if is_new else None
+        if _events().filter(event_id=envelope.id, source__in=("", envelope.source)).exists():
+            return None
+    return digest if _insert(digest, envelope.source, digest) else None
+
+
+def _insert(key: str, source: str, digest: str) -> bool:
+    """Add a row unless the key is taken, or the event is stored under its digest. Return whether it was added."""
+    now = connections[database()].ops.adapt_datetimefield_value(timezone.now())
+    return bool(plain_sql.execute(_INSERT, key, source, now, digest, using=database()))
 
 
 def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
@@ -54,4 +65,4 @@ def noted_topics(envelope: Envelope, topics: Iterable[str]) -> set[str]:
 
 
 def exists(key: str) -> bool:
-    return _events().filter(event_id=key).exists()
+    return bool(plain_sql.rows("SELECT 1 FROM consumed_event WHERE event_id = %s", key, using=database()))

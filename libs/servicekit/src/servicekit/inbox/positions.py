@@ -7,12 +7,14 @@ from django.db import connections
 from django.dispatch import Signal
 
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
+from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, database
 from servicekit.inbox.outages import guarded
 
 # How long the ids of handled events are stored. A duplicate that arrives later than this takes effect again.
 KEEP = timedelta(days=30)
+_TAKE = 'UPDATE consumed_position SET "next" = %s{} WHERE topic = %s AND "partition" = %s AND "next" = %s'
 progressed = Signal()
 """The Django signal that the inbox sends about once a second. `progress` maps each assigned partition to its `Progress`."""
 
@@ -40,9 +42,8 @@ class TablePositions:
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         # Each position comes with its topic's id. An idle worker asks every second, and plain SQL is much cheaper than the ORM.
-        with guarded(), connections[database()].cursor() as cursor:
-            cursor.execute("SELECT p.topic, p.partition, p.next, p.topic_id FROM consumed_position p")
-            rows = cursor.fetchall()
+        with guarded():
+            rows = plain_sql.rows("SELECT p.topic, p.partition, p.next, p.topic_id FROM consumed_position p", using=database())
         entries = {(topic, number): (position, topic_id) for topic, number, position, topic_id in rows}
         return {partition: entries[partition] for partition in partitions if partition in entries}
 
@@ -51,8 +52,8 @@ class TablePositions:
 
         Call it first in the step's transaction: SQLite waits for its write lock only in a transaction that has not read yet.
         """
-        stored = ConsumedPosition.objects.using(database()).filter(topic=step.topic, partition=step.partition, next=step.expected)
-        if not stored.update(next=step.next, **changes):
+        sql = _TAKE.format("".join(f", {column} = %s" for column in changes))
+        if not plain_sql.execute(sql, step.next, *changes.values(), step.topic, step.partition, step.expected, using=database()):
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def take_all(self, steps: Sequence[Step]) -> None:

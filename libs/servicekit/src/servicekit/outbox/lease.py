@@ -8,8 +8,9 @@ import logging
 import time
 import uuid
 
-from django.db import Error, IntegrityError, connections, transaction
+from django.db import Error, IntegrityError, transaction
 
+from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases
 from servicekit.outbox.models import RelayLease
@@ -47,14 +48,10 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
     One UPDATE both checks and writes, because SQLite fails a transaction that reads first if another one writes in between.
     """
     # This is plain SQL because an idle relay does little else, so the ORM would take most of its CPU time.
-    with connections[alias].cursor() as cursor:
-        cursor.execute(
-            "UPDATE relay_lease SET holder = %s, expires_ms = %s "
-            "WHERE name = %s AND (holder = %s OR expires_ms NOT BETWEEN %s AND %s)",
-            [holder.hex, now + LEASE_MS, NAME, holder.hex, now, now + AHEAD_MAX_MS],
-        )
-        if cursor.rowcount:
-            return True
+    sql = """UPDATE relay_lease SET holder = %s, expires_ms = %s
+        WHERE name = %s AND (holder = %s OR expires_ms NOT BETWEEN %s AND %s)"""
+    if plain_sql.execute(sql, holder.hex, now + LEASE_MS, NAME, holder.hex, now, now + AHEAD_MAX_MS, using=alias):
+        return True
     # No row was updated: either another relay holds the lease, or the row has yet to be created.
     if RelayLease.objects.using(alias).filter(name=NAME).exists():
         return False

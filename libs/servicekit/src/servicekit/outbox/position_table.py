@@ -20,7 +20,9 @@ from django.db import transaction
 from django.db.models import F, Max, QuerySet
 from django.utils import timezone
 
+from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.outbox import databases
 from servicekit.outbox.faults import AGREES, NOT_EXAMINED, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.runtime.project import service_name
@@ -28,6 +30,8 @@ from servicekit.runtime.project import service_name
 HEADER = "outbox"
 _HEADER_VALUE = re.compile(r"(?P<service>.+)/(?P<database>[0-9a-f]{32})/(?P<row_id>[0-9]{1,18})")
 Partition = tuple[str, int]  # The topic and the number of the partition.
+# The statements of every batch are plain SQL, which costs a fraction of what the ORM needs to build them.
+_MOVE = 'UPDATE log_position SET sent = %s, digest = %s WHERE topic = %s AND "partition" = %s AND sent BETWEEN %s AND %s'
 _CAUSES = {
     Fault.CUT_LOG: "the beginning of the log was deleted",
     Fault.OLDER_LOG: "the log lacks its newest events",
@@ -68,7 +72,7 @@ def digest(value: bytes | None) -> str:
 
 def standing() -> LogStanding:
     """Return the single `LogStanding` row. The first call creates it, with a new id for this database."""
-    row = LogStanding.objects.first()
+    row = next(iter(LogStanding.objects.raw("SELECT * FROM log_standing")), None)
     if row is None:
         with write_lock():
             LogStanding.objects.bulk_create(
@@ -104,7 +108,9 @@ class Sending:
     """
 
     def __init__(self) -> None:
-        self._standing, self._old_positions = standing(), positions()
+        self._standing, self._alias = standing(), databases.main()
+        stored = plain_sql.rows("SELECT p.topic, p.partition, p.sent FROM log_position p", using=self._alias)
+        self._old_ends: dict[Partition, int] = {(topic, number): sent for topic, number, sent in stored}
 
     def headers(self, row: OutboxEvent) -> list[tuple[str, str]]:
         return [(HEADER, f"{service_name()}/{self._standing.database.hex}/{row.id}")]
@@ -115,21 +121,22 @@ class Sending:
         `placed` has the acknowledged rows with their partitions and offsets, in the order of the log.
         """
         highest = max(row_ids, default=0)
-        LogStanding.objects.filter(highest_sent__lt=highest).update(highest_sent=highest)
+        plain_sql.execute(
+            "UPDATE log_standing SET highest_sent = %s WHERE highest_sent < %s", highest, highest, using=self._alias
+        )
         first_offsets = {(row.topic, number): offset for row, number, offset in reversed(placed)}  # The last entry wins.
         last_records = {(row.topic, number): (row, offset) for row, number, offset in placed}
         for (topic, number), (row, offset) in last_records.items():
-            old_position = self._old_positions.get((topic, number))
-            first_offset = first_offsets[topic, number]
-            position_row = _position((topic, number), exists=old_position is not None)
-            if old_position is not None and first_offset < old_position.sent:
+            old_end, first_offset = self._old_ends.get((topic, number)), first_offsets[topic, number]
+            replaced_ends = 0, offset  # Keep a position that another relay has advanced further.
+            if old_end is None:
+                _position((topic, number))
+            elif first_offset < old_end:
                 # The broker has reused an offset that it had already acknowledged, so the log has lost records.
-                evidence = f"{topic}-{number} had reached offset {old_position.sent}, and went on at {first_offset}"
+                evidence = f"{topic}-{number} had reached offset {old_end}, and went on at {first_offset}"
                 notice(self._standing, Fault.OLDER_LOG, evidence, is_new=True)
-                position_row = position_row.filter(sent=old_position.sent)  # Move it back, unless it has changed meanwhile.
-            else:
-                position_row = position_row.filter(sent__lte=offset)  # Keep a position that another relay has advanced further.
-            position_row.update(sent=offset + 1, digest=digest(bytes(row.value)))
+                replaced_ends = old_end, old_end  # Move it back, unless it has changed meanwhile.
+            plain_sql.execute(_MOVE, offset + 1, digest(bytes(row.value)), topic, number, *replaced_ends, using=self._alias)
 
 
 def _position(partition: Partition, *, exists: bool = False) -> QuerySet[LogPosition]:

@@ -13,12 +13,17 @@ from datetime import timedelta
 from django.db.models import Count, Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
+from servicekit.db import plain_sql
+from servicekit.outbox import databases
 from servicekit.outbox.models import REFUSAL_LENGTH_MAX, TASK_QUEUE, OutboxEvent
 
 log = logging.getLogger(__name__)
 TOPIC_RETRY_SECONDS = 5.0
 EVENT_RETRY_SECONDS = 60.0
 SUMMARY_MAX = 20
+_ANY_REFUSED_ROW = "SELECT 1 FROM outbox_event WHERE retry_at IS NOT NULL LIMIT 1"
+_OLDEST_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at FROM outbox_event
+    WHERE sent_at IS NULL ORDER BY id LIMIT %s"""
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
 TASK_NOT_SENT = "TASK_NOT_SENT"  # The row holds a Celery task, which Celery's broker did not take.
@@ -104,11 +109,11 @@ def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None)
     These are the oldest `limit` unsent rows that no refusal blocks, and up to `limit` refused rows whose retry is due. `tasks` is
     True for only tasks, False for only events, and None for both.
     """
+    if tasks is None and not plain_sql.rows(_ANY_REFUSED_ROW, using=using or databases.main()):  # The usual case needs no ORM.
+        return list(OutboxEvent.objects.db_manager(using).raw(_OLDEST_UNSENT_ROWS, [limit]))
     unsent = OutboxEvent.objects.db_manager(using).filter(sent_at__isnull=True).defer("created_at").order_by("id")
     if tasks is not None:
         unsent = unsent.filter(topic=TASK_QUEUE) if tasks else unsent.exclude(topic=TASK_QUEUE)
-    if not refused(using).exists():
-        return list(unsent[:limit])
     # A row is held back if it is refused itself, or if an older row of its topic and key is.
     is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
     now = timezone.now()

@@ -71,6 +71,7 @@ CONNECTION_SECONDS = 300.0
 # With several databases: how often the relay checks whether a missing outbox table has been migrated since.
 TABLE_POLL_SECONDS = 5.0
 _ANY_UNSENT_ROW = "SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"
+_MARK_AS_SENT = "UPDATE outbox_event SET sent_at = %s, refusal = '', retry_at = NULL WHERE id IN ({})"
 
 
 def make_producer() -> Producer:
@@ -266,8 +267,8 @@ class Relay:
             crash_points.reach("outbox.after-send-before-mark")
         if delivery.acknowledged or delivery.refused:
             with write_lock(self._alias), transaction.atomic(self._alias):
-                sent = OutboxEvent.objects.using(self._alias).filter(id__in=delivery.acknowledged)
-                sent.update(sent_at=timezone.now(), refusal="", retry_at=None)
+                now, ids = connections[self._alias].ops.adapt_datetimefield_value(timezone.now()), delivery.acknowledged
+                plain_sql.execute(_MARK_AS_SENT.format(plain_sql.places(ids)), now, *ids, using=self._alias)
                 refusals.mark(delivery.refused, self._alias)
                 if sending is not None:
                     sending.record(delivery.acknowledged, delivery.placed)
