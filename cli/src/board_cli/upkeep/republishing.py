@@ -9,12 +9,16 @@ import os
 import select
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, suppress
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
+from urllib.parse import urlencode
 
 from rich.progress import Progress
 
-from board_cli.deployment.layout import Layout
+from board_cli.deployment.layout import HOST, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.parenthood import die_with_parent
@@ -24,6 +28,8 @@ from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
+# How long a worker may take to begin a command, and how long it may then be silent. The commands' own timeouts are shorter.
+ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0
 # The values of a republish's "fault" (how the database and the log disagreed) that mean that acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
 Check = Callable[[], None]  # This is called repeatedly while a command runs, and may raise an exception to end the command.
@@ -81,6 +87,48 @@ def follow(
         with Terminal().progress() as own:
             return follow(layout, service, arguments, check, own)
     task, last = progress.add_task(f"{arguments[0]} {service.name}", total=None), {}
+    # Only the steps of a purge run in the workers. A repair is rare, and has to survive a worker's restart.
+    response = _ask_worker(layout, service, arguments) if arguments[0] == "purge" or "--routine" in arguments else None
+    try:
+        with closing(_in_worker(service, response) if response else _in_process(layout, service, arguments, check)) as lines:
+            for last in lines:
+                progress.update(task, completed=last.get("done"), total=last.get("total"))
+    finally:
+        progress.remove_task(task)
+    return last
+
+
+def _ask_worker(layout: Layout, service: Service, arguments: tuple[str, ...]) -> HTTPResponse | None:
+    """Start the command in the service's worker. Return None if that is not running, or if it is in another container."""
+    connection = HTTPConnection(HOST, layout.health_port(service), timeout=ACCEPT_SECONDS)
+    with suppress(OSError, HTTPException):
+        headers = {"Authorization": f"Bearer {layout.control_token_file.read_text()}"}
+        connection.request(
+            "POST", f"/commands/{arguments[0]}?{urlencode({'argument': arguments[1:]}, doseq=True)}", None, headers
+        )
+        stream = connection.sock
+        if (response := connection.getresponse()).status == HTTPStatus.OK:
+            stream.settimeout(SILENCE_SECONDS)
+            return response
+        response.close()
+    connection.close()
+    return None
+
+
+def _in_worker(service: Service, response: HTTPResponse) -> Generator[dict[str, Any], None, None]:
+    problem = "the worker has stopped during the step; run it again"
+    with response, suppress(OSError, ValueError):
+        for line in map(json.loads, response):
+            if "error" not in line:
+                yield line
+            elif not (problem := line["error"]):
+                return
+    raise CliError(f"{service.name}: {with_program(problem)}")
+
+
+def _in_process(
+    layout: Layout, service: Service, arguments: tuple[str, ...], check: Check
+) -> Generator[dict[str, Any], None, None]:
     with tempfile.TemporaryFile() as errors:
         with subprocess.Popen(
             layout.manage(*arguments),
@@ -93,20 +141,15 @@ def follow(
             preexec_fn=die_with_parent(),  # noqa: PLW1509 - it takes no lock
         ) as process:
             try:
-                for line in _lines(process, check):
-                    last = json.loads(line)
-                    progress.update(task, completed=last.get("done"), total=last.get("total"))
+                yield from map(json.loads, _lines(process, check))
             except BaseException:
                 process.kill()
                 raise
-            finally:
-                progress.remove_task(task)
         if process.returncode != 0:
             errors.seek(0)
             lines = errors.read().decode(errors="replace").strip().splitlines() or [f"it ended with {process.returncode}"]
             why = next((line for line in lines if line.startswith("CommandError: ")), lines[-1])
             raise CliError(f"{service.name}: {with_program(why.removeprefix('CommandError: '))}")
-    return last
 
 
 def _lines(process: "subprocess.Popen[bytes]", check: Check) -> Iterator[bytes]:

@@ -86,7 +86,7 @@ class Purge:
 
     def _erase_in_valkey(self) -> list[str]:
         """Have Valkey rewrite its files, and return the failure, if any."""
-        # redis-py takes 10 MB, so it is imported only now, when no process of a service runs beside this one.
+        # redis-py takes 10 MB, so it is imported only now, when the services' steps are over.
         from redis import RedisError  # noqa: PLC0415 - see above
 
         from board_cli.upkeep.purging import valkey  # noqa: PLC0415 - see above

@@ -6,7 +6,7 @@ from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.waiting import StallTimeout
 
-POLL_SECONDS = 0.25
+POLL_SECONDS = 0.5  # Each poll asks all brokers for the state of the cluster.
 # The amount of remaining work, and the error message for the case that it stops shrinking.
 Left = tuple[float, str]
 

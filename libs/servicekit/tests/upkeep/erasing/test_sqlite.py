@@ -119,3 +119,13 @@ def test_database_without_wal_or_with_auto_vacuum_is_rejected(path: Path, settin
         database.executescript(f"{settings}; CREATE TABLE post (text)")
     with pytest.raises(NotErased, match="needs journal_mode=WAL and auto_vacuum=NONE"):
         sqlite.scrub(path)
+
+
+def test_other_connections_of_the_process_keep_their_locks(path: Path, gone: set[int]) -> None:
+    """Without its lock on the file, a worker would not stop another process from deleting the write-ahead log under it."""
+    take_over = "import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=0).execute('PRAGMA journal_mode=DELETE')"
+    with closing(sqlite3.connect(path)) as other:
+        other.execute("SELECT count(*) FROM post").fetchall()
+        sqlite.scrub(path)
+        done = subprocess.run([sys.executable, "-c", take_over, path], capture_output=True, text=True, check=False)
+    assert "database is locked" in done.stderr

@@ -13,7 +13,7 @@ import sqlite3
 import struct
 from collections.abc import Callable
 from contextlib import closing
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 from tinykraft_wire.macos import full_fsync
@@ -31,11 +31,9 @@ PAGES_MAX = 1 << 25
 
 
 def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
-    """Zero the unused bytes of all pages, calling `progress` with page counts. Raises NotErased if it cannot finish.
-
-    No other connection of this process may be open: closing any descriptor of a file drops all POSIX locks of the process.
-    """
-    with path.open("r+b") as file, closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
+    """Zero the unused bytes of all pages, calling `progress` with page counts. Raises NotErased if it cannot finish."""
+    descriptor = _descriptor(path, path.stat().st_ino)
+    with closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
         database.execute("PRAGMA fullfsync=ON")  # On macOS, a checkpoint is not durable without it.
         # With auto_vacuum there are pointer maps, which look like b-tree pages and would be damaged.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
@@ -43,8 +41,14 @@ def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total:
         first_page = 1  # counted from 0; page 0 is skipped, since it has the schema and begins with the file header
         while first_page < (count := int(_pragma(database, "page_count"))):
             progress(first_page, count)
-            _wait_for_batch(partial(_scrub_batch, database, path, file.fileno(), first_page), path)
+            _wait_for_batch(partial(_scrub_batch, database, path, descriptor, first_page), path)
             first_page += BATCH_PAGES
+
+
+@cache
+def _descriptor(path: Path, inode: int) -> int:
+    """Open a file for good. Closing any descriptor of it would drop the POSIX locks of this process's other connections."""
+    return os.open(path, os.O_RDWR)
 
 
 def _wait_for_batch(scrub_batch: Callable[[], bool], path: Path) -> None:
