@@ -2,6 +2,7 @@
 
 import hashlib
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from http import HTTPStatus
@@ -51,10 +52,16 @@ def _name(entry: Json) -> str:
 
 def _readable(board: Board, sources: SourceData, progress: Progress) -> Iterator[tuple[str, str, Json]]:
     """Yield each article and comment with its name and its board's id."""
-    for article_id, article in progress.track(sources.articles.items(), description="reading the comments"):
+    threads = defaultdict[str, list[Json]](list)
+    comments = board.by_ids("comment", "comments/states", sources.comment_ids)
+    for comment in progress.track(comments, len(sources.comment_ids), description="reading the comments"):
+        threads[comment["article_id"]].append(comment)
+    for article_id, article in sources.articles.items():
         yield _name({"article_id": article_id, "comment_id": None}), article["board_id"], article
+        thread = threads[article_id]
         try:
-            thread = list(board.pages("comment", "comments", article_id=article_id)) if sources.comment_counts[article_id] else []
+            if len(thread) != sources.comment_counts[article_id]:  # The log lacks one of its comments, so ask for the thread.
+                thread = list(board.pages("comment", "comments", article_id=article_id))
         except Refused as refusal:
             # It was hidden or deleted just now.
             if refusal.status not in (HTTPStatus.FORBIDDEN, HTTPStatus.GONE):

@@ -21,6 +21,7 @@ class SourceData:
     deleted: set[str] = field(default_factory=set)  # Ids of articles that existed and can no longer be read.
     hidden: set[str] = field(default_factory=set)  # The subset of `deleted` that staff have only hidden.
     boards: dict[str, list[str]] = field(default_factory=dict)  # Maps a board's id to its article ids, newest first.
+    comment_ids: list[str] = field(default_factory=list)  # The comments that the log names.
 
     @classmethod
     def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "SourceData":
@@ -28,7 +29,7 @@ class SourceData:
 
         Raises Delayed if the comment service does not know yet that an article can be read, or it was deleted just now.
         """
-        sources = cls()
+        sources = cls(comment_ids=[text_id for kind, text_id in log.causes.texts if kind == "comment"])
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}
         sources.boards = {board_id: [] for board_id in board.boards().values()}
