@@ -16,6 +16,7 @@ from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.fields import ID_MAX
+from statements import statements_of
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
@@ -504,3 +505,9 @@ def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
     ):
         assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])
     assert len(outbox_events()) == 1
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_statements_of_a_comment(client: Client, database: object) -> None:
+    create(client)
+    assert len(statements_of(lambda: create(client))) == 7

@@ -177,16 +177,16 @@ def test_badges_are_corrected_after_a_valkey_outage(board: Any, settings: Any) -
 
 def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     board.comment(JUN, board.post(MINJI))
-    count = selectors.unseen_counts
+    count = selectors.unread_totals
 
-    def overtaken(member_ids: Any) -> dict[int, int]:
+    def overtaken(member_ids: Any) -> Any:
         """Count, and let the member see the notification (which publishes a newer count) before the result is returned."""
         found = count(member_ids)
-        monkeypatch.setattr(selectors, "unseen_counts", count)
+        monkeypatch.setattr(selectors, "unread_totals", count)
         board.call_api(MINJI, "post", "notifications/seen", {})
         return found
 
-    monkeypatch.setattr(selectors, "unseen_counts", overtaken)
+    monkeypatch.setattr(selectors, "unread_totals", overtaken)
     badges.publish_counts([MINJI])
     assert published_counts() == {}
 

@@ -256,7 +256,9 @@ class AccessView(APIView):
         """
         ids = query_of(request, AccessQuery)["ids"]
         articles = selectors.articles_for_access(ids)
-        ids_in_scope = scope_of(request).readable(ids)
+        scope = scope_of(request)
+        ids_in_scope = {article.id for article in articles if scope.may_read_board(article.board_id)}
+        ids_in_scope |= scope.readable(set(ids) - {article.id for article in articles})  # A deleted article has a board too.
         items = [_access(request, article) for article in articles if article.id in ids_in_scope]
         # A client of an older release ignores `private`, and takes a missing article for deleted. `hidden` makes it refuse.
         private_access = {"hidden": True, "locked": False, "readable": False, "private": True}

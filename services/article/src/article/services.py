@@ -16,9 +16,10 @@ from board_rules.decisions.models import Decision
 from board_rules.posting import limits
 from board_rules.reading.policy import EVERYBODY, audience_of
 from django.core.exceptions import PermissionDenied
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError, connection, transaction
 from rest_framework import status
 from rest_framework.exceptions import APIException
+from servicekit.db import plain_sql
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
@@ -272,7 +273,9 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
 def _write_like_row(article: Article, user_id: int, *, liked: bool) -> bool:
     """Create or delete the like, and return whether a row was created or deleted."""
     if liked:
-        return Like.objects.get_or_create(article=article, user_id=user_id, defaults={"created_at": now()})[1]
+        # `get_or_create` would take four statements.
+        sql = "INSERT INTO article_like (article_id, user_id, created_at) VALUES (%s, %s, %s) ON CONFLICT DO NOTHING"
+        return plain_sql.execute(sql, article.id, user_id, connection.ops.adapt_datetimefield_value(now())) > 0
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0
 
 

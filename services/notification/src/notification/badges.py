@@ -11,13 +11,13 @@ from functools import cache, partial
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import F, QuerySet
+from django.db.models import QuerySet
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey import client_for
 
 from notification import selectors
-from notification.models import OF_STAFF, Kind, Notification
+from notification.models import Notification
 
 log = logging.getLogger(__name__)
 # A hash from member id to count, without zeros, and a pub/sub channel that gets the message "MEMBER COUNT" for each change.
@@ -120,21 +120,14 @@ def publish_counts(member_ids: Collection[int]) -> None:
     for start in range(0, len(ids), BATCH):
         sequence, batch = valkey().incr(SEQUENCE), ids[start : start + BATCH]
         backlogged_ids = selectors.with_backlog(batch, BACKLOG)
-        other_ids = [member_id for member_id in batch if member_id not in backlogged_ids]
-        counts = selectors.unseen_counts(other_ids)
+        counts, filters = dict.fromkeys(batch, 0), dict.fromkeys(batch, 0)
+        for member_id, article_id, unseen in selectors.unread_totals(sorted(set(batch) - backlogged_ids)):
+            counts[member_id] += unseen
+            filters[member_id] |= 0 if article_id is None else 1 << article_id % FILTER_BITS
         counts |= {member_id: selectors.unseen_count_up_to(member_id, COUNT_MAX) for member_id in backlogged_ids}
-        filters = _thread_filters(other_ids) | dict.fromkeys(backlogged_ids, (1 << FILTER_BITS) - 1)  # All bits are set.
-        values = (str(part) for member_id in batch for part in (member_id, counts.get(member_id, 0), filters[member_id]))
+        filters |= dict.fromkeys(backlogged_ids, (1 << FILTER_BITS) - 1)  # All bits are set.
+        values = (str(part) for member_id in batch for part in (member_id, counts[member_id], filters[member_id]))
         valkey().eval(_PUBLISH_COUNTS, 3, COUNTS, MEMBER_SEQUENCES, THREADS, str(sequence), *values)
-
-
-def _thread_filters(member_ids: list[int]) -> dict[int, int]:
-    """Return each member's Bloom filter (see THREADS). Moderation decisions and the kinds for staff set no bit."""
-    filters = dict.fromkeys(member_ids, 0)
-    unread = selectors.unread(member_ids).exclude(kind__in=(Kind.DECISION, *OF_STAFF))
-    for member_id, bit in unread.values_list("recipient_id", F("text__article_id") % FILTER_BITS).distinct():
-        filters[member_id] |= 1 << bit
-    return filters
 
 
 def members_with_badges() -> set[int]:

@@ -14,14 +14,27 @@ from board_rules.reading.lease import lease
 from board_rules.reading.policy import MEMBERS, STAFF, Scope
 from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When, Window
 from django.db.models.functions import RowNumber
+from servicekit.db import plain_sql
 from servicekit.rest.problems import NotFound
 
-from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kind, Member, Mute, Notification, Staff, Text, key_of
+from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kind, Mute, Notification, Staff, Text, key_of
 
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"  # The cursor `Entry.position`: is read, time in ms, id of the newest notification.
 EVERYTHING = Q()
 # These kinds reveal nothing of a post's content, so they are shown even if the post is deleted or private.
-_INDEPENDENT_OF_POST = Q(kind__in=(Kind.DECISION, *OF_STAFF))
+_INDEPENDENT_KINDS = (Kind.DECISION, *OF_STAFF)
+_INDEPENDENT_OF_POST = Q(kind__in=_INDEPENDENT_KINDS)
+# Every change of a badge runs these two queries, which the ORM would take ten times as long to build. The second repeats the
+# conditions of `shown`, and a test holds the two together.
+_WITH_BACKLOG = """SELECT id FROM member WHERE id IN ({})
+    AND EXISTS (SELECT 1 FROM notification WHERE recipient_id = member.id AND NOT is_read LIMIT 1 OFFSET %s)"""
+_UNREAD_TOTALS = """
+    SELECT recipient_id, kind, t.article_id, recipient_id IN (SELECT id FROM staff), COUNT(*) FILTER (WHERE NOT is_seen)
+    FROM notification n LEFT JOIN "text" t ON t."key" = n.text_id LEFT JOIN "text" a ON a."key" = n.article_id
+    WHERE recipient_id IN ({}) AND NOT is_read AND NOT is_withdrawn AND NOT is_muted
+        AND (kind IN (%s, %s, %s) OR t.is_shown AND a.is_shown)
+        AND NOT EXISTS (SELECT 1 FROM block WHERE member_id = recipient_id AND blocked_id = actor_id)
+    GROUP BY recipient_id, kind, t.article_id"""
 _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
 
@@ -82,8 +95,20 @@ def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
 
 def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
     """Return those of the members who have more than `size` unread notifications, without counting all of these."""
-    excess_rows = Notification.objects.filter(recipient_id=OuterRef("id"), is_read=False)[size:]
-    return set(Member.objects.filter(Exists(excess_rows), id__in=member_ids).values_list("id", flat=True))
+    ids = list(member_ids)
+    return {member_id for (member_id,) in plain_sql.rows(_WITH_BACKLOG.format(plain_sql.places(ids)), *ids, size)}
+
+
+def unread_totals(member_ids: list[int]) -> list[tuple[int, int | None, int]]:
+    """Return the notifications of `unread` in groups: the recipient, the post's id if they are about it, and the unseen count."""
+    scope, sql = lease.scope(MEMBERS), _UNREAD_TOTALS.format(plain_sql.places(member_ids))
+    groups = plain_sql.rows(sql, *member_ids, *map(str, _INDEPENDENT_KINDS))
+    readable_ids = scope.readable(article_id for _, kind, article_id, _, _ in groups if kind not in _INDEPENDENT_KINDS)
+    return [
+        (member_id, None if kind in _INDEPENDENT_KINDS else article_id, unseen)
+        for member_id, kind, article_id, is_staff, unseen in groups
+        if is_staff or kind == Kind.DECISION or (kind not in OF_STAFF and article_id in readable_ids)
+    ]
 
 
 def unseen_count_up_to(member_id: int, limit: int) -> int:

@@ -1,4 +1,4 @@
-"""A background worker component that moves new view counts from Valkey into rows and events, about once a second.
+"""A background worker component that moves new view counts from Valkey into rows and events, every two seconds.
 
 A batch and its `CountedBatch` marker are written in one transaction. A worker that is killed before the commit finds the batch
 again, and one that is killed afterwards also finds the marker. Either way, each view counts exactly once.
@@ -18,7 +18,7 @@ from board_web.counting import events, valkey
 from board_web.counting.models import CountedBatch, Views
 
 log = logging.getLogger(__name__)
-INTERVAL_SECONDS = 1.0
+INTERVAL_SECONDS = 2.0
 # How long markers are kept. A written batch leaves Valkey at once, so only a longer Valkey outage could count it twice.
 BATCH_RETENTION = timedelta(days=1)
 COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at")
@@ -76,8 +76,7 @@ def write(batch: valkey.Batch) -> dict[int, int]:
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:
                 views.change(views.view_count + batch.views[views.article_id], counted_at)
-            Views.objects.bulk_update(changed, COUNTS)
-            for views in changed:
+                views.save(update_fields=COUNTS)  # `bulk_update` takes longer to build its CASE expressions.
                 publish(events.viewed(views), time=counted_at)
     except IntegrityError:
         log.info("another worker has written batch %s", batch.id)

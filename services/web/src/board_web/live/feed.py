@@ -145,6 +145,8 @@ class Feed:
     def _on_update(self, data: bytes) -> None:
         """Handle the brokers' state or a change to a post. `Changes.take` records the change, and returns whether it is new."""
         update: Json = json.loads(data)
+        if "version" in update:
+            updates.note_version(update["id"], update["version"])
         if "brokers" in update:
             if self._brokers_expiry is not None:
                 self._brokers_expiry.cancel()

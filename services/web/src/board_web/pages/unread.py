@@ -55,7 +55,7 @@ class NewestPosts:
         loaded_mark, due = None, 0.0
         while True:
             time.sleep(CHECK_SECONDS)
-            mark = updates.mark  # A count of the live updates about posts, or None without a subscription.
+            mark = None if updates.mark is None else updates.edits  # None without a subscription to live updates.
             if mark != loaded_mark or (mark is None and time.monotonic() >= due):
                 due = time.monotonic() + RELOAD_SECONDS
                 try:
