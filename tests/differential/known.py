@@ -286,6 +286,12 @@ KNOWN = (
         reason="Kafka means to ignore such a subscription, but fails with an exception. Sequences send neither.",
     ),
     Known(
+        "A search by time finds the batch of a record whose offset lies before the log's start.",
+        "It skips that batch.",
+        reason="Both accept a negative offset delta, which no client sends. Here the search cannot tell that from a wrong "
+        "maximum timestamp (ADR 0137). Sequences do not search by time after such a record.",
+    ),
+    Known(
         "A consumer that joins without a subscription leaves the others their partitions.",
         "Just after another member has left, it can cost all members their partitions.",
         reason="Kafka then takes all subscriptions for equal, and uses the empty one. Sequences do not join so at that moment.",

@@ -25,6 +25,7 @@ class Records(Family):
         self.ends = Counter[int]()  # the log end offset of each partition
         self.sequences = Counter[int]()  # the producer's next sequence number for each partition
         self.waiting_fetches: list[Step] = []
+        self.has_negative_offset = False  # Such a record must not be searched by time (`known.py`).
         self.fetch_session: Values = {"session_epoch": 0}
         self.create()
         answer = self.send("InitProducerId", transactional_id=None)
@@ -53,6 +54,7 @@ class Records(Family):
         topics = [self.named(TOPIC) | {"partition_data": [{"index": index, "records": [written]}]}]
         acks = self.pick(0, *[1, -1] * 6)
         answer = self.send("Produce", node=self.node(index), acks=acks, timeout_ms=TIMEOUT_MS, topic_data=topics)
+        self.has_negative_offset |= min(find(self.sent.values, "offset_delta"), default=0) < 0
         if succeeded(answer):
             self.ends[index] = max([self.ends[index], *(offset + count for offset in find(answer, "base_offset"))])
             self.sequences[index] = sequence + count if producer else self.sequences[index]
@@ -104,8 +106,10 @@ class Records(Family):
     def list_offsets(self) -> None:
         index = self.pick(*PARTITIONS)
         timestamp = self.pick(*range(-6, 1), *(SOME_TIME_MS + later for later in (0, 15, 100, 215, 999)))
+        timestamp = -1 if self.has_negative_offset else timestamp
         partition = {"partition_index": index, "timestamp": timestamp, "current_leader_epoch": self.leader_epoch()}
         options = {"replica_id": -1, "isolation_level": self.pick(0, 1), "timeout_ms": TIMEOUT_MS}
+        options["keep"] = ["timestamp"] if self.has_negative_offset else []
         self.send("ListOffsets", node=self.node(index), topics=[{"name": TOPIC, "partitions": [partition]}], **options)
 
     @action()
