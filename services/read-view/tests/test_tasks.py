@@ -292,3 +292,10 @@ def test_comparison_deletes_nothing_while_a_service_reports_a_lost_database(
     owners.log = "agrees"
     assert report()["repaired"] > 0
     assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 410
+
+
+def test_the_run_that_ends_a_round_of_a_large_board_reports_it_as_complete(histories: list[History], monkeypatch) -> None:
+    monkeypatch.setattr(comparing, "PAGE_SIZE", 2)
+    monkeypatch.setattr(comparing, "PAGES_MAX", 1)
+    reports = [report()["complete"] for _ in range(20)]
+    assert not reports[0] and True in reports

@@ -35,7 +35,7 @@ class Lull:
             self._end_waits()
 
     def appended(self, topic: str) -> None:
-        """Note an append. After one of a group, end the long waits late enough for its members to have their assignments."""
+        """Note an append. One of a group ends the long waits within SHORT_WAIT_MS, which lets several commits share that."""
         if not self.is_on:
             return
         now_ms = self._clock.monotonic_ms()

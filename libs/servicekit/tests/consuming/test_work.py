@@ -75,11 +75,16 @@ def test_statements_of_the_inbox_for_an_event(database) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_records_at_the_expected_offsets_need_no_metadata(kafka, topic, name, running, database, monkeypatch) -> None:
+@pytest.mark.parametrize("starts_over", [True, False])
+def test_only_a_store_that_starts_over_applies_records_without_asking_for_the_topics_id(
+    kafka, topic, name, running, database, monkeypatch, starts_over: bool
+) -> None:
     monkeypatch.setattr(continuity, "IDLE_SECONDS", continuity.time.monotonic())  # Only the assignment's check is due.
     described, describe, handled = [], Topics.describe, []
     monkeypatch.setattr(Topics, "describe", lambda *given: described.append(given) or describe(*given))
     inbox = Inbox({event.type: [lambda event: handled.append(event.id)] for event in posts(1)})
+    if starts_over:
+        inbox.store.start_over = lambda: None
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], inbox)):
         send_one_by_one(kafka, topic, lambda event: event.id in handled)
-    assert len(described) == 1
+    assert len(described) == 1 if starts_over else len(described) >= len(handled) > 1

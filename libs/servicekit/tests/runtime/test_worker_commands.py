@@ -9,6 +9,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.runtime import worker_commands
 from servicekit.runtime.health import HealthServer
 from servicekit.upkeep.erasing import outbox
+from waiting import wait_until
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 BEGAN = ["--began", "2999-01-01T00:00:00+00:00"]
@@ -53,3 +54,13 @@ def test_nothing_runs_without_the_token_and_no_other_command_runs_with_it(url, t
     statuses.append(run(f"{url}/purge", token="").status_code)
     monkeypatch.delenv("BOARD_COMMANDS_TOKEN_FILE")
     assert [*statuses, run(f"{url}/purge").status_code] == [404] * 4
+
+
+def test_a_step_does_not_begin_after_its_client_has_left(url, monkeypatch) -> None:
+    called, served, serve = [], [], worker_commands.serve
+    monkeypatch.setattr(worker_commands, "call_command", lambda *given, **_: called.append(given))
+    monkeypatch.setattr(worker_commands, "serve", lambda request: served.append(serve(request)))
+    with worker_commands._one_at_a_time:
+        requests.post(f"{url}/purge", headers={"Authorization": "Bearer secret"}, timeout=30, stream=True).close()
+    wait_until(lambda: served, "the end of the request")
+    assert called == []

@@ -121,7 +121,7 @@ class Report:
     compared: int = 0
     repaired: int = 0
     left_to_events: int = 0  # Parts whose events the consumer has not read yet.
-    complete: bool = False  # Whether the run compared all documents and the owner's whole list; otherwise the next run continues.
+    complete: bool = False  # Whether a round through all documents and the owner's whole list has ended in this run.
     problem: str | None = None
 
 
@@ -159,12 +159,11 @@ class Comparison:
             is_whole_round = self._bookmark == Bookmark()  # Whether this run starts at the beginning of a round.
             for _ in range(PAGES_MAX):
                 self._compare(self._next_page())
-                if self._bookmark == Bookmark():  # An empty bookmark means that the round has ended.
-                    report.complete = is_whole_round
-                    # If this run has only finished an earlier run's round, it now starts a whole round of its own.
-                    is_whole_round = True
-                if report.complete or len(self._deferred) > LATE_MAX:
+                has_ended = self._bookmark == Bookmark()  # An empty bookmark means that the round has ended.
+                report.complete |= has_ended
+                if (has_ended and is_whole_round) or len(self._deferred) > LATE_MAX:
                     break
+                is_whole_round |= has_ended  # After finishing an earlier run's round, this run starts one of its own.
                 time.sleep(PAUSE_SECONDS)
             self._repair_deferred()
         except (Unavailable, DependencyDown) as error:

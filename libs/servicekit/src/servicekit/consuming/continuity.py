@@ -1,10 +1,9 @@
 """Detects that a Kafka topic was recreated or truncated, so that a consumer's stored positions (offsets) are no longer valid.
 
 A consumer keeps its positions in its own store (a database), and each change of one is a `Step`, a compare-and-set from the
-expected offset to the next. The topics' ids are compared with the stored ones after a rebalance, at an unexpected offset, and
-every few seconds. A recreated topic is read from its beginning. If retention has deleted unread records, the position moves past
-them, with an error that counts them. In both cases a store that implements `StartsOver` is emptied instead, and everything is
-read again.
+expected offset to the next. A record takes effect only after its topic's id has been compared with the stored one. A recreated
+topic is read from its beginning. If retention has deleted unread records, the position moves past them, with an error that counts
+them. In both cases a store that implements `StartsOver` is emptied instead, and everything is read again, so its check may wait.
 """
 
 import logging
@@ -18,7 +17,7 @@ from servicekit.consuming.positions import DependencyDown, Partition, PositionMo
 from servicekit.consuming.topics import TIMEOUT_SECONDS, Topics
 
 log = logging.getLogger(__name__)
-# How often the ids are compared while all offsets are as expected. Nothing else reveals a new topic that has grown as long.
+# How often an idle consumer compares the ids. Nothing else would reveal a new topic that ends exactly at the stored position.
 IDLE_SECONDS = 5.0
 
 
@@ -75,7 +74,7 @@ class Continuity:
     def check_ids(self, consumer: Consumer, partitions: Sequence[Partition], *, is_idle: bool) -> None:
         """Compare the topics' ids with the stored ones. Call it after polling, and before applying the records.
 
-        `is_idle` means that the poll brought nothing unexpected, and limits the comparison to one in IDLE_SECONDS.
+        `is_idle` means that the check can wait, and limits it to one in IDLE_SECONDS.
         Raises TopicChanged if a topic is gone or was recreated, PositionMoved if a new position was moved to the start of its
         log, and DependencyDown if the cluster or the store does not respond.
         """

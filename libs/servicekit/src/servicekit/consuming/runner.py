@@ -28,7 +28,7 @@ from django.conf import settings
 from tinykraft_wire.client import failover
 
 from servicekit.consuming.batches import apply_batch
-from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
+from servicekit.consuming.continuity import Continuity, PositionsWithIds, StartsOver, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.group_protocol import GroupProtocol
 from servicekit.consuming.log_ends import is_end
@@ -331,9 +331,10 @@ class GroupConsumer:
             if self._lost_the_store:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
-                # A recreated topic nearly always shows as a jump of the offsets. Without one, a periodic check suffices.
+                # A store that starts over can afford to notice a recreated topic late, if no jump of the offsets reveals it.
                 first_offsets = {_partition_of(message): message.offset() for message in reversed(messages)}
-                self._continuity.check_ids(consumer, list(self._next), is_idle=first_offsets.items() <= self._next.items())
+                can_wait = first_offsets.items() <= self._next.items() and isinstance(self._projection.store, StartsOver)
+                self._continuity.check_ids(consumer, list(self._next), is_idle=can_wait or not messages)
             self._process_or_skip(consumer, messages, stop)
             self._retry_due(consumer, stop)
             # The client reports an unknown end as a negative offset.
@@ -396,6 +397,7 @@ class GroupConsumer:
         for partition in self._paused - waiting:
             consumer.seek(TopicPartition(*partition, self._next[partition]))
             consumer.resume([TopicPartition(*partition)])
+            self._commit_at_once([partition])  # `_reposition` explains why a seek needs a commit.
         self._paused = waiting
 
     def _advance(self, partition: Partition, position: int) -> None:

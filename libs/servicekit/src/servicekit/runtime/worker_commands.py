@@ -14,6 +14,7 @@ import threading
 from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
+from multiprocessing.connection import wait
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
@@ -37,7 +38,8 @@ def serve(request: BaseHTTPRequestHandler) -> None:
         request.end_headers()
         try:
             with _one_at_a_time:
-                call_command(COMMANDS[url.path], *parse_qs(url.query).get("argument", ()), stdout=output)
+                if not wait([request.connection], 0):  # It is readable only if the client has left meanwhile.
+                    call_command(COMMANDS[url.path], *parse_qs(url.query).get("argument", ()), stdout=output)
         except CommandError as error:
             problem = str(error)
         except Exception as error:

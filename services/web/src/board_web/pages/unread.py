@@ -28,7 +28,7 @@ from board_web.visits.recording import visits
 log = logging.getLogger(__name__)
 UNREAD_FOR = timedelta(days=7)
 NEWEST_MAX = 100
-# The cache is reloaded this soon after an update, and every RELOAD_SECONDS while there is no subscription to updates.
+# The cache is reloaded this soon after an update, and every RELOAD_SECONDS, because a repair sends no update.
 CHECK_SECONDS, RELOAD_SECONDS = 2.0, 60.0
 
 
@@ -56,7 +56,7 @@ class NewestPosts:
         while True:
             time.sleep(CHECK_SECONDS)
             mark = None if updates.mark is None else updates.edits  # None without a subscription to live updates.
-            if mark != loaded_mark or (mark is None and time.monotonic() >= due):
+            if mark != loaded_mark or time.monotonic() >= due:
                 due = time.monotonic() + RELOAD_SECONDS
                 try:
                     self.load()
