@@ -14,7 +14,7 @@ from functools import partial
 from board_cli.terminal import Terminal
 from soak_results import GitError, commits_since, version_of
 
-from bench.board import console, pages, size, small_server, upkeep
+from bench.board import console, pages, size, small_server, upkeep, work, work_commands
 from bench.broker import comparison, image, tasks
 from bench.report import board_table, document, plot, table
 from bench.report.raw_results import RawResults, Result
@@ -46,7 +46,7 @@ class Table:
 
 
 def tables(*, is_trial: bool = False) -> dict[str, Table]:
-    """Return the tables by their names for `--only`, in the order of a run. The two that take longest come last."""
+    """Return the tables by their names for `--only`, in the order of a run. The three that take longest come last."""
     words = {module: options.split() if is_trial else [] for module, options in TRIAL.items()}
     of_pages, of_console, of_size, of_tasks = (module.arguments(words[module]) for module in (pages, console, size, tasks))
     found = {}
@@ -56,6 +56,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         parts, settings = comparison.published(setup), comparison.settings(options)
         found[name] = Table(comparison.TITLES[setup], parts, measure, table.HEADER, rows, settings)
     page_rows = partial(board_table.rows_of_parts, bounds=pages.all_bounds())
+    work_rounds = 1 if is_trial else work.ROUNDS
     sizes = f"{of_pages.posts[0]:,} and {of_pages.posts[1]:,} posts"
     return found | {
         "pages": Table(pages.TITLE, pages.step_names(), partial(pages.measure, of_pages), board_table.HEADER, page_rows),
@@ -63,6 +64,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         "console": _of_board(console.TITLE, partial(console.measure, of_console), console.BOUNDS, f"{of_console.kills} kills"),
         "tasks": Table(tasks.TITLE, ["all"], lambda _: iter(tasks.measure(of_tasks).items()), tasks.HEADER, tasks.rows),
         "image": _of_board(image.TITLE, image.measure, image.BOUNDS),
+        "work": _of_board(work.TITLE, lambda: work.measure(work_rounds) + work_commands.measure(of_pages.posts[1]), work.BOUNDS),
         "upkeep": _of_board(upkeep.TITLE, lambda: [upkeep.measure(of_pages.posts)], upkeep.BOUNDS, sizes),
         "size": _of_board(size.TITLE, lambda: [size.measure_new_board(of_size)], size.BOUNDS),
     }
