@@ -42,7 +42,7 @@ SERVICE_METRICS_OFFSET = 350
 PORT_BASE_MIN = 1024
 PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
-FETCH_WAIT_MS = 8000  # The followers' fetch wait. With `--short-waits`, brokers shorten it while there is activity (ADR 0060).
+FETCH_WAIT_MS = 8000  # The followers' fetch wait. With `--short-waits`, brokers shorten it after a leader change (ADR 0060).
 # The consumers' fetch wait. They need twice this time plus five seconds to notice that a broker hangs (ADR 0118).
 CONSUMER_FETCH_WAIT_MS = 4000
 # The interval between the no-op records of an idle controller, each of which costs every broker an fsync.

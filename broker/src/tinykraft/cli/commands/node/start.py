@@ -90,7 +90,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     parser.add_argument(
         "--short-waits",
         action="store_true",
-        help="while records or metadata change, answer an empty Fetch within 500 ms: clients can then afford long waits",
+        help="while groups or metadata change, answer an empty Fetch within 500 ms: clients can then afford long waits",
     )
     parser.add_argument(
         "--kafka-ready-lines", action="store_true", help="when ready, also print Kafka's log lines that Testcontainers waits for"
