@@ -21,6 +21,7 @@ from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 from tinykraft_wire.macos import raise_open_files_limit
 
 from board_cli import __version__, hints
+from board_cli.deployment.broker_count import Default
 from board_cli.deployment.containers import MARK, require_offered
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
@@ -160,9 +161,8 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
     up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
-    up.add_argument(
-        "--brokers", type=int, choices=(1, BROKERS), help=f"brokers to begin with (default {BROKERS}; 1 for a low-memory club)"
-    )
+    brokers_help = f"brokers to begin with (default {BROKERS}; 1 for a low-memory club)"
+    up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=Default(BROKERS), help=brokers_help)
     up.add_argument(
         "--secure",
         action=argparse.BooleanOptionalAction,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment import address, broker_count, kafka_clients, lock, membership, memory, uploads_record
-from board_cli.deployment.layout import BROKERS, HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
+from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -44,7 +44,7 @@ def run(arguments: argparse.Namespace) -> int:
     public_url = address.chosen(arguments.data, arguments.port_base)
     stored_brokers = membership.stored(arguments.data)  # None, unless `./board brokers` has added or removed a broker.
     brokers = arguments.brokers if stored_brokers is None else stored_brokers.initial_count
-    layout = Layout(arguments.data, arguments.port_base, servers, brokers or BROKERS, valkey_maxmemory(), public_url, config)
+    layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
     # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
     is_new = not os.path.exists(layout.data / CLUSTER_FILE)
@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace) -> int:
     low_memory = getattr(arguments, "low_memory", None)  # A program for an earlier release passes no such argument.
     layout = replace(layout, secure=is_secure, low_memory=memory.is_low(low_memory))
     terminal = Terminal()
-    if brokers is None:
+    if isinstance(brokers, broker_count.Default):
         layout = replace(layout, brokers=broker_count.choose(layout, terminal.say))
     if arguments.detach:
         return _detach(layout, terminal, requested)

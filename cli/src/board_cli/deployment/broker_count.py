@@ -15,6 +15,10 @@ from board_cli.services import SERVICES
 SINGLE_FILE = "single-broker"  # Exists in the data directory of a board that began with one broker.
 
 
+class Default(int):
+    """The value of `--brokers` when it is not given. It is a number, because released programs read it from the parser."""
+
+
 def choose(layout: Layout, say: Callable[[str], None]) -> int:
     """Return the number for a start without `--brokers`."""
     for count in (1, BROKERS):
