@@ -117,6 +117,12 @@ def test_seed_groups_and_verify_commands_work(project: Project) -> None:
     assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
 
 
+def test_a_poll_can_have_any_text(board: RunningBoard) -> None:
+    poll = {"question": "오시나요?", "options": ["아마도", "Peut-être"], "names_shown": True}
+    post = board.made("article", "POST", "articles", {"board_id": "1", "title": "t", "content": "", "poll": poll})
+    assert poll.items() <= board.made("article", "GET", f"articles/{post['id']}/poll").items()
+
+
 def test_an_example_reaches_the_brokers(project: Project) -> None:
     assert project.run("run", "--rm", "--no-TTY", "example", "write_greetings.py").count(" offset ") == 6
 
