@@ -177,3 +177,9 @@ def test_files_are_exported_and_erased_with_the_account(api: Client, mina: Visit
     services.down |= {"article", "comment"}  # The files are erased even while these services are down.
     account_eraser.AccountEraser().erase_due(threading.Event())
     assert not stored()
+
+
+def test_card_of_a_small_file_does_not_show_the_size_that_the_quota_counts(mina: Visitor, services: BoardServices) -> None:
+    submission = mina.post("/b/free/new", board="free", title="회의", content="", files=SimpleUploadedFile(NAME, PDF[:100]))
+    text = mina.get(submission.location).text
+    assert f"{NAME} PDF" in text and "KB" not in text

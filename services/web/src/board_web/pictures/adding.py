@@ -28,13 +28,11 @@ from board_web.accounts.models import User
 from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_MEDIA_TYPES, ID_LENGTH
 from board_web.pictures import converting, file_names, removing
-from board_web.pictures.models import Picture
+from board_web.pictures.models import COUNTED_BYTES_MIN, Picture
 from board_web.pictures.refusals import NotTaken
 from board_web.uploads import operations
 
 log = logging.getLogger(__name__)
-# A smaller file counts as this many bytes, so that the quota also limits the number of rows and files.
-COUNTED_BYTES_MIN = 20_000
 # Serializes `_store`, because a form sent twice writes the same files. A transaction would block all of SQLite's other writers.
 _storing = threading.Lock()
 

@@ -7,6 +7,8 @@ from board_web.markup.picture_addresses import ID_LENGTH, Address
 
 DIRECTORY = "pictures"
 NAME_MAX = 255
+# A smaller file counts as this many bytes, so that the quota also limits the number of rows and files.
+COUNTED_BYTES_MIN = 20_000
 
 
 def file_name(owner_id: int, path: str) -> str:

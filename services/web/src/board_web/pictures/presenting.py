@@ -9,7 +9,7 @@ from django.template.defaultfilters import filesizeformat
 from django.utils.safestring import SafeString, mark_safe
 
 from board_web.markup.picture_addresses import FILE_PREFIX, ID, PREFIX
-from board_web.pictures.models import Picture
+from board_web.pictures.models import COUNTED_BYTES_MIN, Picture
 
 # A card is a box with a file's icon, name, type and size. Sizes are queried for at most this many cards of a page.
 SIZES_MAX = 500
@@ -38,7 +38,8 @@ def with_galleries_and_cards(html: SafeString) -> SafeString:
     """Return rendered texts with galleries and cards. Only a text with attachments costs a query."""
     result: str = html
     if FILE_PREFIX in result and (ids := [file_id for _path, file_id, _ending, _name in _FILE.findall(result)]):
-        sizes = dict(Picture.objects.filter(id__in=ids[:SIZES_MAX]).values_list("id", "stored_bytes"))
+        with_size = Picture.objects.filter(id__in=ids[:SIZES_MAX]).exclude(stored_bytes=COUNTED_BYTES_MIN)  # Those are smaller.
+        sizes = dict(with_size.values_list("id", "stored_bytes"))
         result = _LINES_OF_FILES.sub(lambda run: _cards(run[0], sizes), result)
     if PREFIX in result:  # The beginning of every picture's URL path.
         result = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', result)
