@@ -123,3 +123,8 @@ def test_cli_error_is_printed_as_one_line(monkeypatch: pytest.MonkeyPatch, capsy
     monkeypatch.setattr("board_cli.commands.status.run", fail)
     assert main(["status"]) == 1
     assert capsys.readouterr().err == "board: the cable is out\n"
+
+
+def test_import_of_a_missing_file_says_how_a_container_gets_it(tmp_path, capsys) -> None:
+    assert main(["import", "--data", str(tmp_path), "--board", "free", str(tmp_path / "topics.mbox")]) == 1
+    assert f"there is no file {tmp_path}/topics.mbox; in a container, mount it" in capsys.readouterr().err

@@ -17,6 +17,8 @@ from board_cli.upkeep.republishing import follow
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if missing := [path for path in arguments.files if path and not path.exists()]:
+        raise CliError(f"there is no file {missing[0]}; in a container, mount it, or pipe it to the file name -")
     layout, _ = require_running(arguments.data)
     terminal, began, work = Terminal(), time.monotonic(), layout.data / "import"
     try:
