@@ -37,6 +37,7 @@ RELEASES = (
     "07838f83",
     "dfb49c31",
     "76574597",
+    "v0.20.0",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
