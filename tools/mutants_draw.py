@@ -1,4 +1,4 @@
-"""Randomly draws mutants (small code changes) for `mutants.py`, by mutmut's operators or by removing a statement."""
+"""Randomly draws mutants (small code changes) for `mutants.py`, by mutmut's operators or by removing some code."""
 
 import random
 from collections.abc import Iterator
@@ -9,6 +9,8 @@ from typing import Any
 
 # The libcst statement types that may be replaced by `pass` inside a function.
 REMOVABLE = ("Assign", "AnnAssign", "AugAssign", "Expr", "Return", "Raise", "Break", "Continue", "Del", "Assert")
+# The operator that drops one operand of an `and` or `or`. Tests miss these mutants most often, so they are half of each draw.
+OPERAND_REMOVAL = "operand.removal"
 
 
 @dataclass(frozen=True)
@@ -57,6 +59,8 @@ def draw(tree: Path, patterns: list[str], count: int, seed: int) -> list[Mutant]
     for file, module, operator, node, replacement in candidates:
         if len(mutants) == count:
             break
+        if (operator == OPERAND_REMOVAL) != (len(mutants) % 2 == 1):
+            continue
         try:
             changed = module.deep_replace(node, replacement).code
             compile(changed, file, "exec", dont_inherit=True)
@@ -90,6 +94,11 @@ def mutations(node: Any, in_function: bool = False) -> Iterator[tuple[str, Any, 
         return
     if in_function and type(node).__name__ in REMOVABLE:
         yield "statement.removal", node, libcst.Pass()
+    if isinstance(node, libcst.BooleanOperation):
+        # `a and b and c` is nested as `(a and b) and c`, so its inner operation drops `a` and `b`, and the outer one only `c`.
+        is_chain = isinstance(node.left, libcst.BooleanOperation) and type(node.left.operator) is type(node.operator)
+        for kept in [node.left] if is_chain else [node.left, node.right]:
+            yield OPERAND_REMOVAL, node, kept.with_changes(lpar=[*node.lpar, *kept.lpar], rpar=[*kept.rpar, *node.rpar])
     for node_type, name, operator in mutation_operators:
         if isinstance(node, node_type):
             yield from ((name, node, replacement) for replacement in operator(node))

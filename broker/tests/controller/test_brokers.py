@@ -505,3 +505,13 @@ def test_fence_record_names_the_broker_and_its_epoch() -> None:
     cluster = running_cluster(1)
     known = cluster.image.brokers[1]
     assert fence(known, cluster.context) == [BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=known.epoch, fenced=1)]
+
+
+def test_a_cordon_outlasts_a_restart_of_the_broker() -> None:
+    cluster, directory = Cluster(()), UUID(int=1001)
+    cluster.replay([FeatureLevelRecord(name="metadata.version", feature_level=METADATA_VERSION)])
+    epoch = register_broker(cluster).broker_epoch
+    cluster.replay([BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=epoch, cordoned_log_dirs=[directory])])
+    cluster.sessions.close(1)
+    assert register_broker(cluster, incarnation=6).broker_epoch > epoch
+    assert list(cluster.image.brokers[1].cordoned_directories) == [directory]

@@ -161,6 +161,15 @@ def test_a_full_disk_is_logged_when_it_begins_and_when_it_ends(node: Node, caplo
     ]
 
 
+def test_a_write_that_fails_for_another_reason_than_space_does_not_make_the_disk_full(node: Node) -> None:
+    reserve = node.start().reserve
+    reserve.start()
+    reserve.refused(NO_DESCRIPTOR)
+    assert not reserve.is_full
+    reserve.refused(NO_SPACE)
+    assert reserve.is_full
+
+
 @pytest.mark.parametrize(("reserve_bytes", "is_written"), [(MIN_BYTES, True), (ESSENTIAL_BYTES, False)])
 def test_checkpoints_do_not_use_the_disk_reserve_kept_for_metadata(node: Node, reserve_bytes: int, is_written: bool) -> None:
     logs = node.start()

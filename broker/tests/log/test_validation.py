@@ -9,6 +9,7 @@ import dataclasses
 from collections.abc import Callable
 
 import pytest
+from tinykraft.log.conversion import Compression
 from tinykraft.log.validation import (
     RECORD_ERRORS_MAX,
     TIMESTAMP_BOUND_NONE,
@@ -24,8 +25,8 @@ from tinykraft.log.validation import (
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import CRC_START, BatchHeader, TimestampType, checksum, pack_header, read_header
 from tinykraft_wire.record.builder import build_batch
-from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, SNAPPY
-from tinykraft_wire.record.records import Record
+from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, GZIP, LZ4, SNAPPY, compress
+from tinykraft_wire.record.records import Record, iter_records
 from tinykraft_wire.record.varint import write_varint
 
 NOW = 1_700_000_000_000
@@ -312,3 +313,23 @@ def test_a_follower_names_what_is_wrong_with_the_leaders_batches(records: bytes,
     with pytest.raises(KafkaError) as caught:
         leader_batches(records, 0, contiguous=True)
     assert (caught.value.code, caught.value.message) == (code, message)
+
+
+def with_records(data: bytes, codec: int) -> bytes:
+    """Return BATCH with these bytes, which have this codec, in place of its records."""
+    return changed(BATCH[:61] + data, batch_length=49 + len(data), attributes=codec)
+
+
+def test_lz4_data_in_two_frames_is_refused_because_kafka_cannot_read_it() -> None:
+    records, checking = BATCH[61:], rules(checks_every_record=True)
+    whole = with_records(compress(LZ4, records), LZ4)
+    assert validate_client_batch(whole, read_header(whole), checking, NOW) is None
+    split = with_records(compress(LZ4, records) + compress(LZ4, b""), LZ4)
+    assert refusal(split, checking).message == "lz4 data must be one frame of independent blocks"
+
+
+def test_records_with_wrong_offset_deltas_are_renumbered_when_their_codec_is_converted() -> None:
+    first = build_batch([Record(0, NOW, b"k", b"v")])[61:]
+    batch = changed(with_records(first + first, 0), max_timestamp=NOW)  # Both records have the offset delta 0.
+    header, converted = validate_client_batch(batch, read_header(batch), rules(compression=Compression(GZIP)), NOW)
+    assert (header.codec, [record.offset for record in iter_records(converted, header)]) == (GZIP, [0, 1])

@@ -15,6 +15,7 @@ end offset), and ElectionState(epoch, voted for, leader).
 
 from dataclasses import dataclass, field
 from typing import Any
+from uuid import UUID
 
 import pytest
 from tinykraft.clock.randomness import Randomness
@@ -39,6 +40,7 @@ from tinykraft.raft.messages import (
 )
 from tinykraft.raft.ports import Timing
 from tinykraft.raft.roles import Role
+from tinykraft.raft.voter_set import Voter, VoterSet
 from tinykraft_wire.protocol.errors import ErrorCode
 
 NONE = ErrorCode.NONE
@@ -466,3 +468,30 @@ def test_an_observer_only_fetches_and_looks_for_another_leader() -> None:
     assert not any(isinstance(e, Reply) and getattr(e.answer, "granted", False) for part in stage.take() for e in part)
     stage.run_to(3000)
     assert (stage.core.role, stage.core.leader_id) == (Role.UNATTACHED, -1)
+
+
+@pytest.mark.parametrize("is_controller", [True, False])
+def test_a_voter_whose_removal_is_uncommitted_may_lead_only_if_it_is_still_a_controller(is_controller: bool) -> None:
+    core = RaftCore(1, (1, 2), ElectionState(4), Log(), randomness=Randomness(1), is_controller=is_controller)
+    core.set_voters(VoterSet.of([Voter(2)]), 9, previous=VoterSet.of([Voter(1), Voter(2)]))
+    assert (core.is_voter, core.may_lead) == (False, is_controller)
+
+
+@pytest.mark.parametrize(
+    ("request_", "error"),
+    [
+        (BeginEpoch(9, 5, UUID(int=1)), NONE),  # The directory id shows that the quorum has become dynamic, and may have grown.
+        (BeginEpoch(9, 5), ErrorCode.INCONSISTENT_VOTER_SET),
+        (BeginEpoch(-1, 5, UUID(int=1)), ErrorCode.INCONSISTENT_VOTER_SET),
+        (EndEpoch(9, 5, (1,), (UUID(int=1),)), ErrorCode.INCONSISTENT_VOTER_SET),
+    ],
+)
+def test_a_static_voter_follows_an_unknown_node_only_if_it_begins_an_epoch_of_a_dynamic_quorum(
+    request_: BeginEpoch | EndEpoch, error: ErrorCode
+) -> None:
+    core = RaftCore(1, (1, 2, 3), ElectionState(4), Log(), randomness=Randomness(1), directory_id=UUID(int=1))
+    core.start(0)
+    (core.observe_begin_epoch if isinstance(request_, BeginEpoch) else core.observe_end_epoch)(7, request_, 0)
+    ready = core.take_ready()
+    replies = [effect for effect in (*ready.at_once, *ready.after_persist) if isinstance(effect, Reply)]
+    assert replies == [Reply(7, EpochResponse(error, *((5, 9) if error is NONE else (4, -1))))]

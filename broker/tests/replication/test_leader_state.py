@@ -39,6 +39,12 @@ def test_high_watermark_is_the_lowest_offset_in_the_isr() -> None:
     assert leader.next_high_watermark(0, 10, 2, 1) == 6
 
 
+def test_a_follower_has_no_lag_until_the_leaders_log_grows() -> None:
+    leader = state()
+    fetched(leader, 2, 10, 10, now_ms=100)
+    assert [leader.followers[2].lag_ms(leader_end, 700) for leader_end in (10, 11)] == [0, 600]
+
+
 def test_the_high_watermark_never_goes_back() -> None:
     leader = state()
     fetched(leader, 2, 3, 10)

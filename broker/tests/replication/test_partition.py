@@ -61,6 +61,21 @@ def test_a_larger_isr_holds_the_high_watermark_back() -> None:
     assert partition.high_watermark == 3
 
 
+@pytest.mark.parametrize("method", ["append", "append_own"])
+@pytest.mark.parametrize(("now_ms", "high_watermark"), [(1, 0), (3_600_000, 3)])
+def test_an_append_waits_for_a_follower_outside_the_isr_only_while_it_is_caught_up(
+    method: str, now_ms: int, high_watermark: int
+) -> None:
+    node = Node()
+    node.create(replicas=[1, 2], isr=[1])
+    partition = node.replicas.find("t", 0)
+    leader = partition.leading()
+    leader.eligible = lambda broker, epoch: True
+    leader.followers[2].observe_fetch(0, 0, 5, 0, 0)  # At time 0, broker 2 has the whole empty log.
+    getattr(partition, method)(batch(3), 1, now_ms, NOW)
+    assert partition.high_watermark == high_watermark
+
+
 def test_the_high_watermark_never_goes_back(node: Node, partition: Partition) -> None:
     partition.append(batch(3), 1, 0, NOW)
     assert partition.image is not None

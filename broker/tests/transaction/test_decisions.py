@@ -163,3 +163,9 @@ def test_an_exhausted_producer_can_still_be_fenced(exhausted: int, level: int, e
     assert errors(stage.init()) == [CONCURRENT]
     assert [(sent.marker.producer_id, sent.marker.producer_epoch) for sent in stage.write_markers()] == [(7, 32767)]
     assert stage.init() == assigned(100, epoch)
+
+
+def test_adding_no_partition_begins_a_transaction_as_in_kafka() -> None:
+    stage, producer = at(State.COMPLETE_ABORT, level=0), Producer(7, 5)
+    assert errors(stage.end(producer, 0)) == [WRONG_STATE]
+    assert errors(stage.add(producer) + stage.end(producer, 0)) == ["NONE", "NONE"]

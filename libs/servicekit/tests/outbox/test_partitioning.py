@@ -17,9 +17,11 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException
 from servicekit.ids import EPOCH, SEQUENCE_BITS, WORKER_BITS
-from servicekit.outbox import partition_history, partitioning
+from servicekit.outbox import partition_history, partitioning, position_table
+from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.partition_history import HISTORY_TOPIC, History, Period, parse_period, partition_of
 from servicekit.outbox.partitioning import HistoryMissing, Partitioner, read_history
+from servicekit.outbox.relay import DeliveryFailed, Relay
 
 START_MS = int(EPOCH.timestamp() * 1000)
 SIX_FROM_1000 = {"from_ms": START_MS + 1000, "partitions": 6}  # Six partitions for the ids from 1000 ms on.
@@ -170,3 +172,17 @@ def test_a_history_that_was_not_read_to_its_end_is_not_used(cluster: Cluster, en
     cluster.end = end
     with pytest.raises(KafkaException, match=text):
         read_history()
+
+
+@pytest.mark.usefixtures("database")
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_the_relay_reads_the_history_before_it_chooses_a_partition(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster.counts, cluster.history = {"posts": 6}, [{"from_ms": 0, "partitions": 3}, {"raising_to": 6}, SIX_FROM_1000]
+    monkeypatch.setattr(position_table, "is_enabled", lambda: True)
+    # The producer refuses the record, because only the call matters here.
+    produce = Mock(side_effect=KafkaException(KafkaError(KafkaError._MSG_TIMED_OUT)))
+    producer = Mock(list_topics=cluster.list_topics, produce=produce, poll=lambda timeout: 0)
+    OutboxEvent.objects.create(topic="posts", key=key_at(1000).decode(), value=b"{}")
+    with pytest.raises(DeliveryFailed):
+        Relay(lambda: producer).drain_once()
+    assert produce.call_args.kwargs["partition"] == 6

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -105,6 +106,14 @@ def test_delivery_error_blocks_only_later_events_of_its_key(relay: Relay, broker
     assert broker.values("a") == ["a1", "a2", "a3"]
     assert broker.values("b") == ["b1", "b2"]
     assert unsent() == []
+
+
+def test_a_producer_that_cannot_be_created_is_reported_as_a_failed_delivery() -> None:
+    write("a", "waits")
+    relay = Relay(Mock(side_effect=KafkaException(KafkaError(KafkaError._INVALID_ARG, "no such certificate"))))
+    with pytest.raises(DeliveryFailed, match="no such certificate"):
+        relay.drain_once()
+    assert unsent() == ["waits"]
 
 
 def test_without_an_acknowledgement_in_time_nothing_is_marked(
