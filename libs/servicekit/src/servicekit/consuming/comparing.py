@@ -36,7 +36,7 @@ from servicekit.rest.problems import Unavailable
 log = logging.getLogger(__name__)
 PAGE_SIZE = 50  # How many ids one request to an owning service has.
 # The budget of a run. A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
-PAGES_MAX = 80
+PAGES_MAX = 40
 # The most SCAN calls for one page. SCAN counts every key that it passes, including those of other kinds and services.
 SCANS_MAX = 100
 PAUSE_SECONDS = 0.02  # The pause between two pages, which limits the load on the owning services.
