@@ -1,4 +1,4 @@
-"""Part of `./board bench work`: compares the cost of a purge, of `verify` and of the periodic jobs with an earlier commit.
+"""Part of `./board bench work`: compares the cost of a purge, of `verify` and of the periodic comparison with an earlier commit.
 
 One data directory serves both sides. The earlier commit fills it and is measured, and then the board is upgraded and measured.
 CPU time is that of the command and of all the board's processes, minus what the idle board uses meanwhile.
@@ -8,8 +8,10 @@ import json
 import subprocess
 import sys
 import time
+import uuid
 from datetime import UTC, datetime
 
+from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 
 from bench.board import upkeep
@@ -18,10 +20,12 @@ from bench.report import document
 from bench.report.table import Figures
 
 POSTS, PURGES = 40_000, 3
-JOBS_INTERVAL_SECONDS = 600
-PURGE, JOBS = "CPU of a purge of a nearly empty board, s", "CPU of the periodic jobs, % of a core"
+COMPARISON_INTERVAL_SECONDS = 600
+# The services that compare their projections, with their packages.
+COMPARING = {"read-view": "read_view", "popular": "popular"}
+PURGE, COMPARISON = "CPU of a purge of a nearly empty board, s", "CPU of the periodic comparison, % of a core"
 VERIFY = "duration of verify, s"
-BOUNDS = {PURGE: 4.0, f"{VERIFY.removesuffix(', s')}, x {EARLIER}": 0.25, JOBS: 1.0}
+BOUNDS = {PURGE: 4.0, f"{VERIFY.removesuffix(', s')}, x {EARLIER}": 0.25, COMPARISON: 1.0}
 # The earlier commit's own code must import the posts, because its tables differ.
 IMPORT = """
 import json, pathlib, sys
@@ -50,19 +54,26 @@ def purge_seconds(board: Board) -> float:
     return command_cost(board, "purge")[1]
 
 
-def jobs_percent(board: Board) -> float:
-    """Run the periodic jobs once, and return their CPU time as a share of their usual interval."""
+def comparison_percent(board: Board) -> float:
+    """Run the periodic comparisons once, and return their CPU time as a share of their usual interval.
+
+    `./board jobs` would also start the hourly pruning, whose first run after an import has thousands of old texts to drop.
+    """
 
     def reports() -> list[str]:
-        return [board.call(service, "GET", "comparison").text for service in ("read-view", "popular")]
+        return [board.call(service, "GET", "comparison").text for service in COMPARING]
 
     old_reports, before, began = reports(), board.cpu_ms(), time.monotonic()
-    board.must("jobs")
+    for name, package in COMPARING.items():
+        code = f"from servicekit.tasks import jobs; jobs.send('{package}.tasks.compare', [], '{uuid.uuid4()}')"
+        command = [board.checkout / ".venv/bin/python", "manage.py", "shell", "--command", code]
+        service = SERVICES[name]
+        subprocess.run(command, cwd=board.checkout / "services" / name, env=board.layout.service_env(service), check=True)
     while any(report in old_reports for report in reports()):
-        assert time.monotonic() - began < JOBS_INTERVAL_SECONDS, "the comparison did not end"
+        assert time.monotonic() - began < COMPARISON_INTERVAL_SECONDS, "the comparison did not end"
         time.sleep(1)
     assert all(json.loads(report)["problem"] is None for report in reports())
-    return seconds_above_idle(board, before.total(), began) / JOBS_INTERVAL_SECONDS * 100
+    return seconds_above_idle(board, before.total(), began) / COMPARISON_INTERVAL_SECONDS * 100
 
 
 def import_posts(board: Board, count: int) -> None:
@@ -78,7 +89,7 @@ def of_large_board(board: Board) -> Figures:
     upkeep.wait_for_consumers(board)
     board.wait_until_idle()
     seconds, cpu = command_cost(board, "verify")
-    figures = {VERIFY: seconds, "CPU of verify, s": cpu, JOBS: jobs_percent(board)}
+    figures = {VERIFY: seconds, "CPU of verify, s": cpu, COMPARISON: comparison_percent(board)}
     Terminal().say(f"{board.checkout.name}: {figures}")
     return figures
 
