@@ -103,4 +103,4 @@ def _list(cluster: RunningCluster, terminal: Terminal) -> None:
     if layout.membership.unfinished:
         terminal.say(layout.membership.unfinished)
     elif 0 < len(layout.broker_ids) < BROKERS:
-        terminal.say("the board's topics have one replica; with the third broker they get three")
+        terminal.say("the board's topics have one replica; two brokers are no safer than one, so grow to three")
