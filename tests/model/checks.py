@@ -70,7 +70,7 @@ class Checks:
         self._own_comments: dict[str, set[str]] = defaultdict(set)
         self._followed_links: set[tuple[object, ...]] = set()
         self.mails = 0
-        self._times_mailed: Counter[tuple[str, str]] = Counter()  # By a member's name and a marker.
+        self.times_mailed: Counter[tuple[str, str]] = Counter()  # By a member's name and a marker.
 
     @property
     def club(self) -> Club:
@@ -311,11 +311,11 @@ class Checks:
         for marker in sorted(found - self._own_comments[person.name] - self.quoted):
             if kind_of(marker) in ("post", "comment", "reason"):
                 person.mailed.add(marker)
-                self._times_mailed[person.name, marker] += text.count(marker)
+                self.times_mailed[person.name, marker] += text.count(marker)
                 causes = [cause for cause in person.notifications.values() if marker in cause.wordings and not cause.is_silent]
                 assert any(cause.may_be_mailed for cause in causes), f"{person.name} was mailed without a cause:\n{text}"
                 # A post can be mailed as a new post and again as a notice, but once for each.
-                assert self._times_mailed[person.name, marker] <= len(causes), f"{person.name} was mailed {marker} twice"
+                assert self.times_mailed[person.name, marker] <= len(causes), f"{person.name} was mailed {marker} twice"
                 is_wanted = person.name in self._unlimited or any(cause.is_for_limited for cause in causes)
                 assert is_wanted, f"{person.name} has a limited subscription, and was mailed:\n{text}"
                 if all(cause.key[0] != DECISION for cause in causes):

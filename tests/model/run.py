@@ -326,6 +326,7 @@ class Run:
         self._backup_file.unlink(missing_ok=True)
         self.board.must("backup", str(self._backup_file))
         self._backup = copy.deepcopy(self.notifications)
+        self._mailed_before_backup = self.checks.times_mailed.copy()
 
     def restore(self) -> None:
         """The board and its model go back to the backup, so whatever was written since then is a leak."""
@@ -337,6 +338,8 @@ class Run:
         self.board.must("restore", str(self._backup_file))
         self.board.up()
         self.checks.notifications, self._backup, self.progress = self._backup, None, Progress(self.board)
+        # The restored board cannot know of later mails, so it may send one again that was still held at the backup.
+        self.checks.times_mailed = self._mailed_before_backup
         self.checks.markers.update(*(post.reasons for post in self.club.posts))
         self._browsers.clear()
         self._touched.clear()
