@@ -309,7 +309,7 @@ services:
 
   valkey:
     <<: *ours
-    build: { context: ., target: valkey, tags: ["board/valkey:0.20.0"] }
+    build: { context: ., target: valkey, tags: ["board/valkey:1.0.0"] }
     image: board/valkey
     restart: unless-stopped
     command: [valkey-server, /secrets/valkey.conf, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --hz, "2", --protected-mode, "no"]
@@ -395,7 +395,7 @@ services:
 
   topics:
     <<: *ours
-    build: { context: ., target: broker, tags: ["board/broker:0.20.0"] }
+    build: { context: ., target: broker, tags: ["board/broker:1.0.0"] }
     image: board/broker
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy, acls: *completed }
@@ -473,7 +473,7 @@ services:
 
   web-keys:
     <<: *keys
-    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board/web:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board/web:1.0.0"] }
     image: board/web
     environment: &web-environment
       <<: [*service-environment, *private-keys, *s3]
@@ -508,7 +508,7 @@ services:
 
   article-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board/article:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board/article:1.0.0"] }
     image: board/article
     environment: &article-environment
       <<: *service-environment
@@ -534,7 +534,7 @@ services:
 
   comment-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board/comment:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board/comment:1.0.0"] }
     image: board/comment
     environment: &comment-environment
       <<: *service-environment
@@ -560,7 +560,7 @@ services:
 
   popular:
     <<: *web
-    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board/popular:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board/popular:1.0.0"] }
     image: board/popular
     environment: &popular-environment
       <<: *service-environment
@@ -586,7 +586,7 @@ services:
 
   read-view:
     <<: *web
-    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board/read-view:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board/read-view:1.0.0"] }
     image: board/read-view
     environment: &read-view-environment
       <<: *service-environment
@@ -610,7 +610,7 @@ services:
 
   search-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board/search:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board/search:1.0.0"] }
     image: board/search
     environment: &search-environment
       <<: *service-environment
@@ -636,7 +636,7 @@ services:
 
   notification-migrate:
     <<: *migrate
-    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board/notification:0.20.0"] }
+    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board/notification:1.0.0"] }
     image: board/notification
     environment: &notification-environment
       <<: *service-environment

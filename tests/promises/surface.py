@@ -38,6 +38,7 @@ RELEASES = (
     "dfb49c31",
     "76574597",
     "v0.20.0",
+    "v1.0.0",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
