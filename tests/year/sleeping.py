@@ -33,6 +33,8 @@ PAUSES: dict[str, Callable[[ShiftedClock], None]] = {
     "month": lambda clock: clock.set(datetime.now(UTC) + MONTH),
     "frozen-year": lambda clock: clock.advance_both(YEAR.total_seconds()),
 }
+# The board mails no notification that is older than three days, so a mail that is under way need not survive these pauses.
+LONG_PAUSES = ("frozen-month", "month", "frozen-year")
 SLOW_DISK = {"BOARD_YEAR_FSYNC_SECONDS": "0.05"}
 PROGRAM, TOPIC = Path(sys.executable).with_name("tinykraft"), "orders"
 
@@ -95,6 +97,8 @@ def pause_a_board(directory: Path, clock: ShiftedClock, pauses: Sequence[str]) -
 def _pause_while_commenting(club: Club, name: str, clock: ShiftedClock) -> list[str]:
     """Return the ids of the comments that the board has accepted."""
     post, accepted = club.use(), []
+    if name in LONG_PAUSES:
+        club.wait_for_mail_about(post)
 
     def comment() -> None:
         # The request in flight may time out, and a month ends its session.
