@@ -40,14 +40,14 @@ USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's 
 
 What each suite said, and the time of every test, is kept in dist/tests. CONTRIBUTING.md says how long each tier takes.
 """
-SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
+SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 4 * 60 * 60}
 END_SECONDS = 30
 LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
 # The interval between progress lines when the output is not a terminal.
 PROGRESS_SECONDS = 20
 # How many real-time suites run at once. They mostly wait: four keep two cores busy, or three if two run whole systems.
-LANES, LANES_OF_SYSTEMS, LANES_BESIDE_COMPOSE = 4, 3, 2
+LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
 # Prefixes of environment variables that are removed because they would change the tests. OURS is the exception.
@@ -77,6 +77,10 @@ class Plan:
     def in_background(self, suite: Suite) -> bool:
         """Whether the suite takes no lane, and gets only the CPU time that no other process wants."""
         return suite.background and self.tier == FULL and not self.live
+
+    def runs_alone(self, suite: Suite) -> bool:
+        """Whether the suite's tests of this tier need the whole machine."""
+        return (suite.alone and self.tier == SOAK) or (suite.kind == "compose" and self.tier != QUICK)
 
     def timeout_seconds(self, suite: Suite) -> int:
         """A suite in the background may have to wait until all others have ended."""
@@ -158,12 +162,10 @@ def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
 
 def lanes(suites: list[Suite], plan: Plan) -> int:
     """Return how many suites may run at once if these are among them."""
-    if plan.live or any(suite.alone for suite in suites):
+    if plan.live or any(plan.runs_alone(suite) for suite in suites):
         return 1
     if suites[0].cpu_bound:
         return max(2, os.cpu_count() or 1)
-    if plan.tier != QUICK and any(suite.kind == "compose" for suite in suites):
-        return LANES_BESIDE_COMPOSE
     return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier != QUICK for suite in suites) > 1 else LANES
 
 

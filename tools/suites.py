@@ -29,7 +29,7 @@ class Suite:
     without: tuple[str, ...] = ()
     # Names from earlier releases that still select this suite.
     former_names: tuple[str, ...] = ()
-    # It needs the whole machine, so no other suite runs beside it.
+    # Its soak tests need the whole machine, so in that tier no other suite runs beside it.
     alone: bool = False
     # None of its tests waits for a real clock, so in the full tier it runs beside all others, on the CPU time that they leave.
     background: bool = False
@@ -109,7 +109,6 @@ SUITES = (
     Suite("differential", "conformance", "tests/differential", FULL),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("web.pages", "services", "services/web", only=WEB_PAGES),
-    Suite("windows", "windows", "tests/windows", FULL),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises", without=RELEASED_NAMES),
@@ -121,7 +120,8 @@ SUITES = (
     Suite("year", "year", "tests/year", SOAK),
     Suite("python", "python", "tests/python", SOAK, alone=True),
     Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
-    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL),
-    # It comes last and runs nearly alone: beside other suites, its thirty containers miss their timeouts on two slow cores.
+    Suite("windows", "windows", "tests/windows", FULL, alone=True),
+    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL, alone=True),
+    # It runs alone in the full tier too: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL),
 )

@@ -232,14 +232,14 @@ def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.Module
     system = Suite("system", "", "", FULL)
     assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))
     compose = Suite("compose", "compose", "", FULL)
-    assert not runner.may_begin(compose, [waits, waits], runner.parse(["--full"]))
+    assert not runner.may_begin(compose, [waits], runner.parse(["--full"]))
 
 
 def test_only_in_the_full_tier_does_a_background_suite_take_no_lane(runner: types.ModuleType) -> None:
     waits, behind = Suite("waits", "", ""), Suite("behind", "", "", cpu_bound=True, background=True)
     full = runner.parse(["--full"])
     assert runner.may_begin(waits, [behind, *[waits] * 3], full) and not runner.may_begin(waits, [behind, *[waits] * 4], full)
-    assert runner.may_begin(Suite("alone", "", "", alone=True), [behind], full)
+    assert runner.may_begin(Suite("compose", "compose", ""), [behind], full)
     for words in (["--quick"], ["--soak"], ["--full", "-x"]):
         assert not runner.may_begin(waits, [behind], runner.parse(words))
 
@@ -266,6 +266,8 @@ def test_no_suite_runs_beside_one_that_needs_the_whole_machine(runner: types.Mod
     other, alone, plan = Suite("other", "", ""), Suite("alone", "", "", alone=True), runner.parse(["--soak"])
     assert runner.may_begin(alone, [], plan)
     assert not runner.may_begin(alone, [other], plan) and not runner.may_begin(other, [alone], plan)
+    # Without its soak tests, it would only keep the other suites waiting.
+    assert all(runner.may_begin(alone, [other], runner.parse([tier])) for tier in ("--quick", "--full"))
 
 
 @pytest.mark.full
