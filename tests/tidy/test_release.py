@@ -201,3 +201,20 @@ def test_the_guides_follow_the_releases_or_else_the_branch_and_never_go_back(rep
 
     second = tagged("v0.10.0")
     assert {upgrade(name) for name in ("branch", "before tags", "detached", "ahead", "no tags", "shallow")} == {second}
+
+
+@pytest.mark.parametrize("stop", ["./board down", "docker compose down"])
+def test_each_upgrade_keeps_a_private_copy_of_the_data_outside_the_checkout(tmp_path: Path, stop: str) -> None:
+    page = (ROOT / "docs/upgrading.md").read_text("utf-8")
+    copying = re.search(rf"^{re.escape(stop)}.*?\n(.*?)^git fetch", page, re.MULTILINE | re.DOTALL)[1]
+    docker = 'docker() { if [ "$1" = volume ]; then echo board_keys; else cat data/key; fi; }\n'
+    checkout, home, disk = (tmp_path / name for name in ("checkout", "my home", "disk"))
+    for directory in (checkout, home, disk):
+        directory.mkdir()
+    (checkout / "data").symlink_to(disk)  # A copy of the link would be migrated together with the data.
+    for content in ("first", "second"):
+        (disk / "key").write_text(content)
+        subprocess.run(["sh", "-ec", docker + copying], cwd=checkout, env={"HOME": str(home)}, timeout=60, check=True)
+    assert [path.name for path in checkout.iterdir()] == ["data"]
+    assert [copy.stat().st_mode & 0o777 for copy in home.iterdir()] == [0o700, 0o700]
+    assert sorted(path.read_text() for path in home.rglob("*") if path.is_file()) == ["first", "second"]
