@@ -227,7 +227,7 @@ def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.Module
     # `may_begin(suite, running suites, plan)`: CPU-bound suites would slow down those that wait with timeouts.
     assert runner.may_begin(computes, [computes], plan) and runner.may_begin(waits, [waits], plan)
     assert not runner.may_begin(computes, [waits], plan) and not runner.may_begin(waits, [computes], plan)
-    # At most four suites run at once, and fewer beside the heavy system or Compose suites.
+    # At most four suites run at once, fewer beside the heavy system suites, and none beside Compose.
     assert runner.may_begin(waits, [waits] * 3, plan) and not runner.may_begin(waits, [waits] * 4, plan)
     system = Suite("system", "", "", FULL)
     assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))
