@@ -33,7 +33,8 @@ class ReplayPage {
     this.times = found.lines.map((line) => Math.round(parseFloat(line) * 1000));
     this.status("");
     $("run-verdict").textContent = found.broken ? this.say("run-broken", { why: found.broken }) : this.say("run-holds", { seconds: Math.round(this.times.at(-1) / 1000) });
-    $("run-command").textContent = this.run.bug ? "" : `./board simulate --kind ${found.kind} --seed ${found.seed}   # digest ${found.digest}`;
+    $("run-command").textContent = this.run.bug ? "" : `./board simulate --kind ${found.kind} --seed ${found.seed}`;
+    $("run-digest").textContent = this.run.bug ? "" : `digest ${found.digest}`;
     $("run-verdict").classList.toggle("bad", found.broken !== null);
     $("moment").max = found.lines.length - 1;
     for (const control of document.querySelectorAll("[data-run]")) control.disabled = false;

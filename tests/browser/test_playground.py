@@ -130,7 +130,8 @@ def test_record_can_be_traced_and_time_paused_and_stepped(file: str, reader: Vis
 
 def test_seed_gives_the_same_digest_in_the_browser_as_in_python(file: str, reader: Visitor) -> None:
     reader.page.goto(f"{file}#kind=process&seed=1")
-    expect(reader.page.locator("#run-command")).to_contain_text(run(1, "process").digest)
+    expect(reader.page.locator("#run-command")).to_have_text("./board simulate --kind process --seed 1")
+    expect(reader.page.locator("#run-digest")).to_contain_text(run(1, "process").digest)
     reader.page.locator("#back").click()
     expect(reader.page.locator("#lines [aria-current]")).to_have_count(1)
     assert_accessible_and_no_wider_than_the_screen(reader.page)
