@@ -25,8 +25,8 @@ SHOWN_TIMEOUT_SECONDS = 120
 
 
 def lines_of(block: str) -> list[str]:
-    """Return the commands of an `sh` block without their comments. A continued line stays a part of its command."""
-    return [line.partition("  # ")[0].strip() for line in re.split(r"(?<!\\)\n", block.strip())]
+    """Return the commands of an `sh` block. A continued line stays a part of its command."""
+    return [line.strip() for line in re.split(r"(?<!\\)\n", block.strip())]
 
 
 def commands(way: int, page: str = PAGE) -> list[str]:

@@ -18,8 +18,8 @@ def test_korean_page_has_the_commands_of_the_english_one(way: int) -> None:
 def test_commands_of_the_readme_are_among_those_that_are_run(page: str) -> None:
     text = (ROOT / page).read_text("utf-8")
     blocks = "".join(re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S))
-    # A comment gives the command for the other way.
-    alternatives = re.findall(r"# (?:or|또는): (.*)", blocks)
+    # A sentence gives the commands for the other way.
+    alternatives = re.findall(r"`(.*?)`", re.search(r"(Without Docker, use|Docker 없이는) .*", text)[0])
     assert f"`{CLONE}`" in text and alternatives
     assert {*lines_of(blocks), *alternatives} - {*commands(COMPOSE), *commands(PYTHON)} == {"./board test"}
 

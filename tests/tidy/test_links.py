@@ -1,13 +1,12 @@
 """Checks that every relative link in the Markdown files points to an existing file and heading."""
 
-import os
 import re
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+from source_tree import contents
+
 ROOT = Path(__file__).resolve().parents[2]
-# Built or installed here: a reader of the repository does not have them. Hidden directories are left out too.
-GENERATED = frozenset({"build", "data", "dist", "node_modules", "__pycache__"})
 FENCED = re.compile(r"^ *```.*?^ *```$", re.DOTALL | re.MULTILINE)
 CODE_SPAN = re.compile(r"`[^`\n]*`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
@@ -22,15 +21,6 @@ def prose(page: Path) -> str:
 def anchors(page: Path) -> set[str]:
     """As GitHub derives them from headings: lower case, without punctuation, with hyphens for spaces."""
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in HEADING.findall(prose(page))}
-
-
-def contents(root: Path) -> set[Path]:
-    """Return all files and directories that a link may point to."""
-    found = set()
-    for directory, subdirectories, files in os.walk(root):
-        subdirectories[:] = [name for name in subdirectories if name not in GENERATED and not name.startswith(".")]
-        found |= {Path(directory), *(Path(directory, name) for name in files)}
-    return found
 
 
 def broken_links(root: Path) -> list[str]:

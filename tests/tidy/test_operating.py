@@ -26,7 +26,6 @@ def test_git_ignores_the_data_that_a_restore_puts_aside() -> None:
 
 def test_the_korean_club_guide_has_the_commands_of_the_english_one() -> None:
     def commands(name: str) -> list[str]:
-        blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / name).read_text("utf-8"), re.DOTALL)
-        return [re.sub(r" +# .*", "", block) for block in blocks]
+        return re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / name).read_text("utf-8"), re.DOTALL)
 
     assert commands("club.ko.md") == commands("club.md") != []

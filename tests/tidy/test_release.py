@@ -207,7 +207,6 @@ def test_the_guides_follow_the_releases_or_else_the_branch_and_never_go_back(rep
 def test_each_upgrade_keeps_a_private_copy_of_the_data_outside_the_checkout(tmp_path: Path, stop: str) -> None:
     page = (ROOT / "docs/upgrading.md").read_text("utf-8")
     copying = re.search(rf"^{re.escape(stop)}\n(.*?)^git fetch", page, re.MULTILINE | re.DOTALL)[1]
-    assert "#" not in copying  # By default, an interactive zsh passes the words of a comment on as arguments.
     docker = 'docker() { if [ "$1" = volume ]; then echo board_keys; else cat data/key; fi; }\n'
     checkout, home, disk = (tmp_path / name for name in ("checkout", "my home", "disk"))
     for directory in (checkout, home, disk):
