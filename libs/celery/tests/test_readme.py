@@ -33,7 +33,7 @@ def test_a_countdown_runs_once_after_all_workers_were_killed(ours, tmp_path):
     def command(beginning):
         """Return the README's command that begins with this text, with its program taken from the new environment."""
         (line,) = (line for line in readme.splitlines() if line.startswith(beginning))
-        program, *arguments = shlex.split(line, comments=True)
+        program, *arguments = shlex.split(line)
         return [programs / program, *arguments]
 
     def start_workers(stack):
