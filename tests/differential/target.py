@@ -42,6 +42,7 @@ class Target:
         self.ask("UpdateFeatures", feature_updates=[{"feature": "streams.version", "upgrade_type": SAFE_DOWNGRADE}])
         self._create_shared_topics()
         self._load_coordinators()
+        self._use_up_producer_id_zero()
 
     def close(self) -> None:
         for connection in self.nodes.values():
@@ -85,6 +86,11 @@ class Target:
         for node in self.nodes.values():
             for api in ("ListGroups", "ListTransactions"):
                 wait_until(lambda: loading not in errors(node.ask(api)), "the coordinators to load")  # noqa: B023
+
+    def _use_up_producer_id_zero(self) -> None:
+        """A response with an error has 0 in that field, and a sequence that was given this id would take it for its own."""
+        for node in self.nodes.values():
+            wait_until(lambda: not errors(node.ask("InitProducerId", transactional_id=None)), "a producer id")  # noqa: B023
 
 
 def poll(condition: Callable[[], object], seconds: float = 30) -> bool:

@@ -11,7 +11,7 @@ from differential.families import FAMILIES
 from differential.reports import reported
 from differential.sequences import replay
 from differential.session import MORE_PATIENCE_SECONDS, Trace
-from differential.target import Target
+from differential.target import Target, running
 
 
 def _may_be_slowness(difference: Difference, trace: Trace) -> bool:
@@ -37,3 +37,8 @@ def test_every_version_and_field_that_the_broker_serves_is_recorded() -> None:
     steps = [step for name in FAMILIES for trace in recordings.read(recordings.path_of(name)) for step, _ in trace]
     missing = declared().difference(*map(covered, steps))
     assert not missing, f"let a family send these, and record it again (tests/differential/README.md): {sorted(missing)}"
+
+
+def test_the_first_sequence_does_not_get_the_producer_id_that_is_the_fields_default() -> None:
+    with running("ours", 1) as target:
+        assert target.ask("InitProducerId", transactional_id=None)["producer_id"] > 0
