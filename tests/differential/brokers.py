@@ -36,6 +36,7 @@ SETTINGS = {
     "log.retention.check.interval.ms": AN_HOUR_MS,
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": AN_HOUR_MS,
     "broker.session.timeout.ms": "60000",
+    "connections.max.idle.ms": "86400000",  # A target's connections are idle while the tests use other brokers.
     "group.share.max.share.sessions": "100000",  # Kafka keeps some sessions of closed connections, and they add up.
     # These only save time and disk space.
     "controller.quorum.append.linger.ms": "0",
