@@ -347,6 +347,13 @@ KNOWN = (
         reason="A bug in Kafka, if the start offset lies within a batch.",
     ),
     Known(
+        "A share fetch with an unknown acquire mode gets `INVALID_REQUEST`, even if its session is wrong too.",
+        "It gets the session's error.",
+        kinds=("ShareFetch error_code: *SHARE_SESSION* on Kafka, INVALID_REQUEST here",),
+        when=lambda difference: difference.step.values.get("share_acquire_mode", 0) not in (0, 1),
+        reason="Both refuse the request. We validate it first, so that an invalid request does not advance the session's epoch.",
+    ),
+    Known(
         "A reset of a share group's offsets raises the group's epoch.",
         "The epoch stays.",
         reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a reset.",
