@@ -18,7 +18,7 @@ from tinykraft.log.reader import ENDS_MAX
 from tinykraft.storage.simulated import CrashMode
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import TimestampType, iter_batches
-from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.builder import RecordBatchBuilder, build_batch
 from tinykraft_wire.record.records import iter_records
 
 from .disk import Config, Disk, append, batch, headers, records
@@ -272,6 +272,17 @@ def test_max_timestamp_lookup_finds_the_first_record_with_it() -> None:
     for timestamp in (500, 900, 100, 900, 300):
         append(log, 2, timestamp=timestamp, step=0)
     assert finish(log.max_timestamp_offset(log.log_end_offset)) == (900, 2, 0)
+
+
+@pytest.mark.parametrize("wrong_offset", [2, 2**31 - 1])
+def test_timestamp_lookups_continue_after_a_record_whose_offset_is_beyond_the_log(wrong_offset: int) -> None:
+    log, builder = Disk().open(), RecordBatchBuilder()
+    builder.append(100, None, b"a", offset=wrong_offset)
+    builder.append(110, None, b"b")
+    log.append_own(builder.build(), 0, 0)
+    assert finish(log.offset_for_timestamp(105, 2)) == finish(log.max_timestamp_offset(2)) == (110, 1, 0)
+    assert finish(log.offset_for_timestamp(100, 2)) is None
+    assert finish(log.offset_for_timestamp(105, 1)) is None
 
 
 def test_timestamp_lookups_ignore_records_without_a_timestamp() -> None:

@@ -188,13 +188,14 @@ def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offs
     """Decode the batches in steps, and return the first record in `offsets` at or after `timestamp`, or None."""
     for header, batch in batches:
         for record, ends_step in (yield from decoded(batch, header)):
-            if record.offset >= offsets.stop:
-                return None
             if record.timestamp >= timestamp and record.offset >= offsets.start:
+                # Only the match is compared with the end, because a client can store records with wrong offsets before it.
+                if record.offset >= offsets.stop:
+                    return None
                 return TimestampOffset(record.timestamp, record.offset, header.partition_leader_epoch)
             if ends_step:
                 yield
-        if header.base_offset in offsets:
+        if header.base_offset in offsets and header.last_offset in offsets:
             # The client overstated the max timestamp (docs/adr/0137). A consumer that starts here misses nothing.
             return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)
     return None

@@ -10,7 +10,7 @@ builds a record batch with the timestamps 1000, 1001, and so on. `list_offsets(*
 from typing import Any
 
 import pytest
-from tinykraft.clock.slices import STEPS_PER_TURN
+from tinykraft.clock.slices import STEPS_PER_TURN, finish
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
 from tinykraft.log.validation import RECORD_ERRORS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -127,6 +127,7 @@ def test_a_search_ends_at_a_batch_that_overstates_its_max_timestamp(node: Node) 
     node.partition("t").log.append_own(b"".join(parts), 0, 0)  # Stores it unchecked.
     node.produce("t", b"c", timestamp=4000)
     assert found(node, 3000) == (5000, 1, 0)
+    assert finish(node.partition("t").log.offset_for_timestamp(3000, upper_offset=1)) is None
 
 
 def test_requests_that_are_being_checked_keep_their_share_of_the_budget() -> None:
