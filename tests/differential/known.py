@@ -349,8 +349,15 @@ KNOWN = (
     Known(
         "A share fetch with an unknown acquire mode gets `INVALID_REQUEST`, even if its session is wrong too.",
         "It gets the session's error.",
-        kinds=("ShareFetch error_code: *SHARE_SESSION* on Kafka, INVALID_REQUEST here",),
-        when=lambda difference: difference.step.values.get("share_acquire_mode", 0) not in (0, 1),
+        kinds=(
+            "ShareFetch error_code: INVALID_SHARE_SESSION_EPOCH on Kafka, INVALID_REQUEST here",
+            "ShareFetch error_code: SHARE_SESSION_NOT_FOUND on Kafka, INVALID_REQUEST here",
+        ),
+        when=lambda difference: (
+            (request := difference.step.values).get("share_acquire_mode", 0) not in (0, 1)
+            and request["share_session_epoch"] != -1
+            and not request["is_renew_ack"]
+        ),
         reason="Both refuse the request. We validate it first, so that an invalid request does not advance the session's epoch.",
     ),
     Known(
