@@ -4,7 +4,7 @@ import select
 import socket
 import warnings
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 
 from differential.messages import APIS, Values, completed, to_message, to_values
 from peers.apache_kafka import ApacheKafka
@@ -14,6 +14,7 @@ from tinykraft.testing.ports import free_ports
 from tinykraft_wire.client.exchange import response_class
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header, response_header_size
+from waiting import wait_until
 
 HOST = "127.0.0.1"
 TIMEOUT_SECONDS = 60
@@ -70,7 +71,11 @@ def started(name: str, count: int, port: int = 0) -> Iterator[int]:
             elif name == "ours in a thread":
                 running = BrokerThread(settings)
             stack.enter_context(running)
-        yield int(running.bootstrap_servers.split(",")[0].rpartition(":")[2])
+        first_port = int(running.bootstrap_servers.split(",")[0].rpartition(":")[2])
+        # A broker serves as soon as the controller has unfenced it, which its own copy of the metadata shows a moment later.
+        with closing(Connection(first_port)) as first:
+            wait_until(lambda: len(first.ask("Metadata", topics=[])["brokers"]) == count, "all brokers in the metadata")
+        yield first_port
 
 
 def _guarded(broker: int, users: int, controller: int) -> dict[str, str]:
