@@ -361,6 +361,11 @@ KNOWN = (
         reason="Both refuse the request. We validate it first, so that an invalid request does not advance the session's epoch.",
     ),
     Known(
+        "The end of a share session releases all of its member's records.",
+        "Those of a partition that is no longer in the session stay locked until the lock expires.",
+        reason="Both deliver them again, and we do so sooner. Sequences keep a partition with acquired records in the session.",
+    ),
+    Known(
         "A reset of a share group's offsets raises the group's epoch.",
         "The epoch stays.",
         reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a reset.",

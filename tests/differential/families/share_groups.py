@@ -23,6 +23,7 @@ class ShareGroups(Family):
         # The members whose sessions have fetched the partition, and whether any has ever tried.
         self.reading: set[str] = set()
         self.has_fetched = False
+        self.has_acquired: set[str] = set()  # The members that have ever acquired records.
         self.highest_start = 0  # of those sent to the share coordinator
         self.has_state = False  # Whether the share coordinator may have one for the group "~direct".
         # A first member that finds no state gets its partitions sooner here, which ends the comparison. So this creates one.
@@ -63,6 +64,8 @@ class ShareGroups(Family):
         for topic in answer.get("responses", ()):
             for partition in topic["partitions"]:
                 self.acquired[member] += partition.get("acquired_records", ())
+        if self.acquired[member]:
+            self.has_acquired.add(member)
         return answer
 
     @action(6)
@@ -78,6 +81,8 @@ class ShareGroups(Family):
         # Kafka acquires while it stores the acknowledgements, so a fetch may or may not get what it releases (ADR 0066).
         keep = ["max_wait_ms", "share_session_epoch", "acknowledge_types"]
         keep += [] if self.session_epochs[member] else ["group_id"]  # Sessions of the empty id would outlast the sequence.
+        if member in self.has_acquired and not self.session_epochs[member]:
+            keep.append("topics")  # On Kafka, a new session without the partition would not release its records when it ends.
         answer = self.in_session("ShareFetch", member, [ACCEPT, REJECT, RENEW], keep, **request)
         if succeeded(answer) and answer["responses"] and not self.sent.change:
             self.reading.add(member)
