@@ -59,6 +59,8 @@ FSYNCS_AT_ONCE = 16
 READERS, READ_BYTES = 4, 1 << 18
 NO_DESCRIPTORS = frozenset({errno.EMFILE, errno.ENFILE})
 _CLOSED = -1
+# Stands in for the descriptor of a directory on Windows, which has none.
+_DIRECTORY = -2
 _T = TypeVar("_T")
 
 
@@ -90,7 +92,7 @@ def _open_for_fsync(path: str) -> int:
     """On Windows, a directory has no descriptor, and a file must be open for writing."""
     if not WINDOWS:
         return _open(path, os.O_RDONLY)
-    return _CLOSED if os.path.isdir(native_path(path)) else _open(path, os.O_RDWR)
+    return _DIRECTORY if os.path.isdir(native_path(path)) else _open(path, os.O_RDWR)
 
 
 class RealFile:
@@ -412,7 +414,7 @@ class RealStorage:
 
 
 def _fsync(descriptor: int, path: str) -> None:
-    if sys.platform == "win32" and descriptor == _CLOSED:
+    if sys.platform == "win32" and descriptor == _DIRECTORY:
         return system_calls.flush_directory(path)
     try:
         full_fsync(descriptor)
@@ -452,7 +454,7 @@ def _read_piece(descriptor: int, scratch: memoryview, position: int) -> int:
 
 def _close_all(descriptors: Sequence[tuple[int, str]]) -> None:
     for descriptor, _ in descriptors:
-        if descriptor != _CLOSED:
+        if descriptor != _DIRECTORY:
             os.close(descriptor)
 
 
