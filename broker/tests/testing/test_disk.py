@@ -75,9 +75,9 @@ def test_full_disk_rejects_new_data_and_still_allows_reads_and_renames(
     storage.make_directory(str(tmp_path / "there"))
     storage.fsync_directory(str(tmp_path))
     storage.rename(kept, str(tmp_path / "renamed"))
+    file.close()  # Windows does not remove an open file.
     storage.remove(new)
     assert sorted(os.listdir(tmp_path)) == ["disk-is-full", "renamed", "there"]
-    file.close()
 
 
 def test_full_switch_persists_in_its_file(switch: Path) -> None:
