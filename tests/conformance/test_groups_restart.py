@@ -80,6 +80,11 @@ def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: Brok
 
 @pytest.mark.parametrize("ending", ["kill", "stop"])
 def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broker: BrokerProcess, ending: str) -> None:
+    # The committed offsets must exist. librdkafka can deadlock if it gets OFFSET_OUT_OF_RANGE while it closes (its issue 4514).
+    producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
+    for partition in (0, 1) * 4:
+        producer.produce("t", b"before", partition=partition)
+    assert producer.flush(TIMEOUT_SECONDS) == 0
     given: list[set[int]] = []
     member = consumer(broker, given, **{"group.instance.id": "one"})
     poll_until([member], lambda: len(member.assignment()) == 2)
