@@ -18,8 +18,7 @@ from wheels import clone_as_on_windows
 from .conftest import Project
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
-# 1834e65 needs `writer_id`; 7c3e7dc takes the writer from the token.
-POST = {"board_id": "1", "writer_id": "1", "title": "예전 글", "content": "본문"}
+POST = {"board_id": "1", "title": "예전 글", "content": "본문"}
 
 
 @pytest.mark.parametrize(("commit", "has_accounts"), [("6741810c", True), ("7c3e7dc", True), ("1834e65", False)])
@@ -34,7 +33,10 @@ def test_post_written_by_an_earlier_version_survives_the_upgrade(
     earlier, board = replace(today, root=tmp_path), today.addresses()
     try:
         earlier.run("up", "--build", "--wait")
-        written = (board.call if has_accounts else board.ask)("article", "POST", "articles", POST)
+        if has_accounts:  # The token names the writer.
+            written = board.call("article", "POST", "articles", POST)
+        else:
+            written = board.ask("article", "POST", "articles", POST | {"writer_id": "1"})
         assert written.ok, written.text
         path = f"articles/{written.json()['id']}"
         wait_until(lambda: board.call("read-view", "GET", path).headers.get("X-Source") == "projection", "the projection", 120)
