@@ -29,6 +29,14 @@ def _forget_the_sign_up_mode(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("board_web.accounts.admission._last_mode", "open")
 
 
+@pytest.fixture(autouse=True)
+def _forget_cached_names() -> None:
+    """Tests reuse ids and names, and the process's cache of names outlives a test's database rows."""
+    from board_web.accounts.selectors import forget_names
+
+    forget_names()
+
+
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
     """A real Valkey."""
