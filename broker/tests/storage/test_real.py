@@ -41,6 +41,16 @@ def storage(calls: "SimpleQueue[Callable[[], None]]") -> Iterator[RealStorage]:
     made.close()
 
 
+def test_a_closed_file_is_an_error_in_the_background_too(storage, calls, tmp_path):
+    file, errors = storage.open(str(tmp_path / "log")), []
+    file.close()
+    storage.fsync_soon([file], errors.append)
+    calls.get(timeout=TIMEOUT_S)()
+    assert isinstance(errors[0], OSError)
+    with pytest.raises(OSError, match="Bad file descriptor"):
+        storage.read_soon(file, 1, 0, errors.append)
+
+
 @needs_pwritev
 def test_a_short_write_is_continued(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = storage.open(str(tmp_path / "log"))

@@ -179,7 +179,7 @@ class RealFile:
 
     def duplicate(self) -> int:
         """Return a descriptor for a worker. On Windows a duplicate would share the offset, and its calls would block ours."""
-        return _open(self.path, os.O_RDWR) if WINDOWS else os.dup(self._descriptor)
+        return _open(self.path, os.O_RDWR) if WINDOWS and self._descriptor != _CLOSED else os.dup(self._descriptor)
 
     def close(self) -> None:
         if self._descriptor != _CLOSED:
