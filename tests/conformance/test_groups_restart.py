@@ -19,6 +19,11 @@ def broker() -> Iterator[BrokerProcess]:
     with BrokerProcess(overrides=OVERRIDES) as started:
         admin = AdminClient({"bootstrap.servers": started.bootstrap_servers})
         admin.create_topics([NewTopic("t", 2, 1)])["t"].result(TIMEOUT_SECONDS)
+        # Committed offsets must exist, because librdkafka can deadlock if it gets OFFSET_OUT_OF_RANGE while it closes.
+        with Producer({"bootstrap.servers": started.bootstrap_servers}) as producer:
+            for partition in (0, 1) * 7:
+                producer.produce("t", b"before", partition=partition)
+            assert producer.flush(TIMEOUT_SECONDS) == 0
         yield started
 
 
@@ -65,7 +70,7 @@ def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: Brok
             message = member.poll(0.05)
             if message is not None and message.error() is None:
                 values.append(message.value())
-        return len(values) == 2
+        return values.count(b"after") == 2
 
     poll_until([], read)  # `read` polls the members itself.
     assert [len(assignments) for assignments in given] == before
@@ -80,11 +85,6 @@ def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: Brok
 
 @pytest.mark.parametrize("ending", ["kill", "stop"])
 def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broker: BrokerProcess, ending: str) -> None:
-    # The committed offsets must exist. librdkafka can deadlock if it gets OFFSET_OUT_OF_RANGE while it closes (its issue 4514).
-    producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
-    for partition in (0, 1) * 4:
-        producer.produce("t", b"before", partition=partition)
-    assert producer.flush(TIMEOUT_SECONDS) == 0
     given: list[set[int]] = []
     member = consumer(broker, given, **{"group.instance.id": "one"})
     poll_until([member], lambda: len(member.assignment()) == 2)
