@@ -113,6 +113,7 @@ def _other_value(kind: str, element: Any, value: Any) -> Any:
 
 def test_array_length_beyond_the_input_is_rejected_before_allocating() -> None:
     count = (2**31 - 1).to_bytes(4, "big")
+    decode(MetadataRequest, 1, bytes(4))  # The first call compiles the decoder, whose memory must not count.
     tracemalloc.start()
     try:
         with pytest.raises(MalformedMessage, match=r"MetadataRequest\.topics: 2147483647 elements do not fit"):
