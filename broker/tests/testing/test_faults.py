@@ -82,6 +82,22 @@ def test_fault_can_be_limited_to_one_client(broker, faults, topic) -> None:
     assert (seen.topics, seen.principal, seen.node_id) == ([topic], "User:ANONYMOUS", 1)
 
 
+@pytest.mark.parametrize(
+    ("client_id", "is_affected"),
+    [
+        ("broker-4-watch", False),
+        ("broker-4-fetcher", False),
+        ("broker-12-txn-markers", False),
+        ("broker-4", True),
+        ("broker-4-watchlist", True),
+    ],
+)
+def test_a_broker_that_is_not_in_the_metadata_is_not_taken_for_a_client(broker, faults, topic, client_id, is_affected) -> None:
+    faults.fail("Produce", "TOPIC_AUTHORIZATION_FAILED", None, topic=topic)
+    assert send(producer_of(broker, client_id=client_id), topic) == ("TOPIC_AUTHORIZATION_FAILED" if is_affected else 0)
+    assert bool(faults.requests(client_id=client_id)) == is_affected
+
+
 def test_the_other_topics_of_a_request_are_served(broker, faults, topic, connection) -> None:
     other = create_topic(broker.bootstrap_servers, "other", 1, {})
     faults.fail("Produce", "KAFKA_STORAGE_ERROR", topic=topic)

@@ -5,6 +5,7 @@ A test stores its faults as `Rule`s in a `FaultTable`, files that it shares with
 
 import contextlib
 import copy
+import re
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -14,6 +15,7 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Response
 
+from tinykraft.peers import PURPOSES
 from tinykraft.server.api_table import Api
 from tinykraft.server.services import BrokerServices, CloseConnection, Handler, RequestContext
 from tinykraft.testing.faults.errors import error_response, has_error
@@ -39,6 +41,7 @@ BY_TOPIC = (
     *(ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.DELETE_RECORDS),
 )
 NO_FETCH_SESSION = -1  # The session epoch of a full fetch without a session (KIP-227).
+INTER_BROKER_CLIENT_ID = re.compile(rf"broker-\d+-(fetcher|watch|{'|'.join(purpose.name for purpose in PURPOSES.values())})")
 
 
 class Interceptor:
@@ -108,6 +111,9 @@ class _Call:
     def _is_of_client(self) -> bool:
         """Return False for the requests of brokers and of `tinykraft.testing` itself, which get no faults."""
         client_id, listener = self._context.client_id, self._context.listener_name
+        # A new broker can connect before this broker's metadata lists it, so its node id may still be unknown.
+        if INTER_BROKER_CLIENT_ID.fullmatch(client_id or ""):
+            return False
         brokers = self._broker.metadata.image.brokers
         is_broker = any(f"{client_id}-".startswith(f"broker-{node_id}-") for node_id in brokers)  # broker-1 or broker-1-...
         return not (is_broker or client_id == CLIENT_ID or listener in self._broker.config.controller_listener_names)
