@@ -1,5 +1,6 @@
 """Creates topics for tests: with a unique name, so that tests can share a broker, or with the name that an application needs."""
 
+import contextlib
 import secrets
 from collections.abc import Mapping
 
@@ -16,8 +17,10 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, 
 from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import check
 from tinykraft.testing.settings import CLIENT_ID
+from tinykraft.testing.waiting import wait_until
 
 TIMEOUT_MS = 30_000
+METADATA_WAIT_S, POLL_S = 5.0, 0.01
 BY_DEFAULT = -1  # As a replication factor: use the broker's default.
 # This many random bytes keep the topics apart when one test runs repeatedly on the same broker.
 SUFFIX_BYTES = 4
@@ -84,7 +87,15 @@ def _create(
     if may_exist and result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
         return False
     check(result.error_code, f"cannot create topic '{name}'", result.error_message)
-    connections.metadata([name])
+
+    def is_known() -> bool:
+        found = connections.metadata([name]).topics[0]
+        return found.topic_id == result.topic_id or found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    # The controller can respond before the broker has learned of the topic. A timeout is no error, because the topic exists, and
+    # the test may have stopped the broker's metadata updates on purpose, for example with a full disk.
+    with contextlib.suppress(TimeoutError):
+        wait_until(is_known, f"the broker does not know topic '{name}'", METADATA_WAIT_S, POLL_S)
     return True
 
 
