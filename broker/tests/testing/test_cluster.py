@@ -104,3 +104,12 @@ def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     )
     cluster.heal()
     cluster.wait_until_in_sync()
+
+
+@pytest.mark.full
+def test_mend_does_not_trust_the_stale_metadata_of_a_reconnected_broker(cluster: Cluster) -> None:
+    cluster.partition([1], [2, 3])
+    cluster._wait(lambda: cluster.isr_of("t", 0) == [2, 3], "broker 1 is still in the ISR")
+    cluster.mend()
+    with Connections(cluster.brokers[2].bootstrap_servers, "tests") as connections:
+        assert sorted(connections.topic("t").partitions[0].isr_nodes) == [1, 2, 3]

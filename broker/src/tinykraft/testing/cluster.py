@@ -469,7 +469,16 @@ class Cluster(Access):
         """Wait until every partition has a leader and all its replicas in the ISR. Raises TimeoutError after `timeout_s`."""
 
         def check() -> bool:
-            states = [state for topic in self.metadata().topics for state in topic.partitions]
+            with self._connect() as connections:
+                responses = [connections.metadata(None)]
+                listed_ids = {broker.node_id for broker in responses[0].brokers}
+                # A broker that was just resumed or reconnected has stale metadata, so the others must confirm its response.
+                for node_id, process in self.brokers.copy().items():
+                    if node_id in listed_ids and process.running and not process.paused and not self.is_cut:
+                        responses.append(connections.node(node_id).ask(MetadataRequest(topics=None), MetadataResponse))
+            if any({broker.node_id for broker in response.brokers} != listed_ids for response in responses):
+                return False
+            states = [state for response in responses for topic in response.topics for state in topic.partitions]
             return all(len(state.isr_nodes) == len(state.replica_nodes) and state.leader_id >= 0 for state in states)
 
         self._wait(check, "replicas are out of sync", timeout_s)
