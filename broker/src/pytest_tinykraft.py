@@ -176,11 +176,12 @@ def kafka_topic(request: pytest.FixtureRequest) -> Iterator[MakeTopic]:
                 f"kafka_topic(partitions=1, **settings) takes a number of partitions, not {partitions!r}; "
                 f"it chooses the topic's name itself and returns it, unless you write kafka_topic(name={partitions!r})"
             )
+        servers = target.healthiest_servers if isinstance(target, Cluster) else target.bootstrap_servers
         if name is None:
-            return topics.create_topic(target.bootstrap_servers, prefix, partitions, settings, security)
+            return topics.create_topic(servers, prefix, partitions, settings, security)
         if name in named:
             raise ValueError(f"this test has made the topic {name!r} already; making it again would delete its records")
-        topics.replace_topic(target.bootstrap_servers, name, partitions, settings, security)
+        topics.replace_topic(servers, name, partitions, settings, security)
         named.append(name)
         return name
 

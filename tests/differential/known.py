@@ -64,7 +64,7 @@ KNOWN = (
         "Set `log.record.validation.enable=true` and `request.strict.enable=true`.",
     ),
     Known(
-        "A single broker knows a new topic at once.",
+        "With one broker, a new topic is known at once.",
         "Metadata may lag.",
         '`fail("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", topic=topic, times=3)`',
     ),

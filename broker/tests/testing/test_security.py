@@ -107,7 +107,9 @@ def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
 
 @pytest.mark.full
 def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
-    with Cluster(2, security=Security("SASL_PLAINTEXT", "OAUTHBEARER", users=USERS)) as cluster:
+    # A broker that does not know the new topic yet would otherwise refuse the producer for lacking the right to create it.
+    settings = {"auto.create.topics.enable": "false"}
+    with Cluster(2, settings, security=Security("SASL_PLAINTEXT", "OAUTHBEARER", users=USERS)) as cluster:
         admin = ["--bootstrap-server", cluster.bootstrap_servers, "--command-config", str(cluster.client().properties_file)]
         replicated = ["--replication-factor", "2", "--config", "min.insync.replicas=2"]
         assert topics_command.main([*admin, "--create", "--topic", "orders-1", *replicated]) == 0

@@ -21,7 +21,15 @@ def test_creation_waits_until_the_broker_knows_the_topic(broker, connections):
     with broker.faults() as faults:
         faults.fail("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", topic="late", times=3)
         topics.create_named(connections, "late", 2, {})
+        assert len(faults.requests("Metadata", topic="late")) == 4
         assert len(connections.topic("late").partitions) == 2
+
+
+def test_creation_does_not_wait_without_the_right_to_describe_the_topic(broker, connections):
+    with broker.faults() as faults:
+        refusal = faults.fail("Metadata", "TOPIC_AUTHORIZATION_FAILED", topic="secret", times=None)
+        topics.create_named(connections, "secret", 1, {})
+        assert refusal.hits == 1
 
 
 def test_replacement_waits_until_the_broker_has_forgotten_the_old_topic(connections, monkeypatch):

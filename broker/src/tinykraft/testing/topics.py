@@ -90,6 +90,7 @@ def _create(
 
     def is_known() -> bool:
         found = connections.metadata([name]).topics[0]
+        # A user can have the right to create a topic without the right to describe it.
         return found.topic_id == result.topic_id or found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
     # The controller can respond before the broker has learned of the topic. A timeout is no error, because the topic exists, and
