@@ -113,8 +113,11 @@ KNOWN = (
             and (
                 "node_endpoints" in difference.kind
                 or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours)
-                # The refused partition leaves a small response's room to the next one.
-                or (difference.step.values["max_bytes"] < 1000 and len(_sent(difference, "partition")) > 1)
+                # The next partition gets the refused one's room, and its right to one batch over the size limits (KIP-74).
+                or (
+                    ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.our_response)
+                    and min(_sent(difference, "max_bytes", "partition_max_bytes")) < 1000
+                )
             )
         ),
         reason="The released Celery transport and command line tools name no epoch, and find a new leader through this error.",

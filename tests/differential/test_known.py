@@ -1,6 +1,10 @@
 """Checks the list of known differences, and that the manual shows it."""
 
+import pytest
 from differential import known
+from differential.comparison import differences
+from differential.session import Step
+from tinykraft_wire.protocol.errors import ErrorCode
 
 
 def test_the_manual_has_the_table_that_follows_from_the_list() -> None:
@@ -10,3 +14,19 @@ def test_the_manual_has_the_table_that_follows_from_the_list() -> None:
 
 def test_every_tolerated_difference_has_a_reason() -> None:
     assert [entry.here for entry in known.KNOWN if entry.kinds and not entry.reason] == []
+
+
+@pytest.mark.parametrize(
+    ("error", "limit", "is_known"),
+    [(ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, True), (ErrorCode.NOT_LEADER_OR_FOLLOWER, 2**20, False), (ErrorCode.NONE, 0, False)],
+)
+def test_a_batch_over_the_limit_is_tolerated_only_behind_a_refused_partition(error, limit, is_known) -> None:
+    def response(first_error, batches):
+        partitions = [{"partition_index": 0, "error_code": first_error}, {"partition_index": 1, "records": batches}]
+        return {"responses": [{"partitions": partitions}]}
+
+    wanted = [{"partition": index, "current_leader_epoch": -1, "partition_max_bytes": limit} for index in (0, 1)]
+    request = {"replica_id": -1, "rack_id": "", "max_bytes": 2**20, "isolation_level": 0, "topics": [{"partitions": wanted}]}
+    extra_batch = differences(Step(0, "Fetch", 12, request), response(ErrorCode.NONE, []), response(error, [{"count": 1}]))[-1]
+    assert extra_batch.kind == "Fetch responses.partitions.records: more here"
+    assert known.has_reason(extra_batch) == is_known
