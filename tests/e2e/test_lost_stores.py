@@ -145,6 +145,7 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
     if good is not None:
         assert shown(board) == good
     board.must("republish", *(["--accept-loss"] if is_lost else []))
+    assert "needs repair" not in board.run("status").stdout
     wait_until(lambda: not noticed(board), "the warnings to end")
 
 

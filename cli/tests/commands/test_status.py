@@ -152,8 +152,17 @@ def test_log_fault_is_reported_with_its_remedy(run: Callable[..., int], capsys, 
     warnings = {"log watch": "the log was lost. Run `board republish`"}
     answer.status_code, answer._content = 200, json.dumps({"status": "ok", "warnings": warnings}).encode()
     monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
+    monkeypatch.setattr(status, "STALE_WARNING_SECONDS", 0.05)
     assert run(ill="comment worker", health=status._readiness("/readyz")) == 1
     assert f"\ncomment needs repair: the log was lost. Run `{PROGRAM} republish`\n" in capsys.readouterr().out
+
+
+def test_warning_that_outlasts_a_repair_is_not_reported(tmp_path: Path, capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+    healths = iter(["needs repair: the log was lost", "ok"])
+    monkeypatch.setattr(status, "_readiness", lambda url: next(healths))
+    state = State(1, 8000, phase="ready", processes=[ProcessState("web worker", "ready", 1, 0)])
+    assert status._show_processes(status.Terminal(), state, {spec.name: spec for spec in Layout(tmp_path).processes()})
+    assert "needs repair" not in capsys.readouterr().out
 
 
 def test_lost_partition_history_is_reported(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:

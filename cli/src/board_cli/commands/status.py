@@ -6,6 +6,7 @@ experiment, the purge erases deleted data from all files, and `republish` repair
 
 import argparse
 import contextlib
+import time
 
 import requests
 
@@ -27,6 +28,8 @@ from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import republishing
 
 PROBE_TIMEOUT_SECONDS = 3.0
+# A worker compares the log with its database every five seconds, so its warning can outlast a repair by a little more than that.
+STALE_WARNING_SECONDS, POLL_SECONDS = 8.0, 0.1
 # Each pair is a key in the `warnings` of a /readyz response, and the health text that is shown for that warning.
 LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"  # The Kafka log and the service's database disagree.
 PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
@@ -80,8 +83,10 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
     healthy, details = state.phase == "ready", []
     # In low-memory mode, a worker and the jobs keep their rows, with the pid of their service.
     rows = [(process, spec) for process in state.processes for spec in (specs[process.name], *specs[process.name].parts)]
+    deadline = time.monotonic() + STALE_WARNING_SECONDS
     for process, spec in rows:
-        health = _health(process, spec)
+        while (health := _health(process, spec)).startswith(NEEDS_REPAIR) and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
         if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS, NOT_READY, MAIL_WAITS)):
             details.append(f"{spec.name.removesuffix(' worker')} {health}")
             health = health.partition(":")[0]
