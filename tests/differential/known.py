@@ -51,6 +51,14 @@ def _sent(difference: Difference, *names: str) -> list[Any]:
     return find(difference.step.values, *names)
 
 
+def _replaces_a_refused_partition(difference: Difference) -> bool:
+    """Whether a partition got a refused one's room in a small response, or its right to one batch over the limit (KIP-74)."""
+    if ErrorCode.NOT_LEADER_OR_FOLLOWER not in errors(difference.our_response) or len(_sent(difference, "partition")) < 2:
+        return False
+    is_one_batch = "records: more here" in difference.kind and not difference.kafka and len(difference.ours) == 1
+    return difference.step.values["max_bytes"] < 1000 or (is_one_batch and min(_sent(difference, "partition_max_bytes")) < 1000)
+
+
 def _continues_a_session(difference: Difference) -> bool:
     """Whether a Fetch also asks for what earlier requests of its session have named."""
     return bool(difference.step.values.get("session_epoch", -1) > 0)
@@ -113,11 +121,7 @@ KNOWN = (
             and (
                 "node_endpoints" in difference.kind
                 or ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.ours)
-                # The next partition gets the refused one's room, and its right to one batch over the size limits (KIP-74).
-                or (
-                    ErrorCode.NOT_LEADER_OR_FOLLOWER in errors(difference.our_response)
-                    and min(_sent(difference, "max_bytes", "partition_max_bytes")) < 1000
-                )
+                or _replaces_a_refused_partition(difference)
             )
         ),
         reason="The released Celery transport and command line tools name no epoch, and find a new leader through this error.",

@@ -17,16 +17,21 @@ def test_every_tolerated_difference_has_a_reason() -> None:
 
 
 @pytest.mark.parametrize(
-    ("error", "limit", "is_known"),
-    [(ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, True), (ErrorCode.NOT_LEADER_OR_FOLLOWER, 2**20, False), (ErrorCode.NONE, 0, False)],
+    ("error", "limit", "count", "is_known"),
+    [
+        (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, 1, True),
+        (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, 2, False),
+        (ErrorCode.NOT_LEADER_OR_FOLLOWER, 2**20, 1, False),
+        (ErrorCode.NONE, 0, 1, False),
+    ],
 )
-def test_a_batch_over_the_limit_is_tolerated_only_behind_a_refused_partition(error, limit, is_known) -> None:
+def test_one_batch_over_the_limit_is_tolerated_if_another_partition_is_refused(error, limit, count, is_known) -> None:
     def response(first_error, batches):
         partitions = [{"partition_index": 0, "error_code": first_error}, {"partition_index": 1, "records": batches}]
         return {"responses": [{"partitions": partitions}]}
 
     wanted = [{"partition": index, "current_leader_epoch": -1, "partition_max_bytes": limit} for index in (0, 1)]
     request = {"replica_id": -1, "rack_id": "", "max_bytes": 2**20, "isolation_level": 0, "topics": [{"partitions": wanted}]}
-    extra_batch = differences(Step(0, "Fetch", 12, request), response(ErrorCode.NONE, []), response(error, [{"count": 1}]))[-1]
+    extra_batch = differences(Step(0, "Fetch", 12, request), response(ErrorCode.NONE, []), response(error, [{}] * count))[-1]
     assert extra_batch.kind == "Fetch responses.partitions.records: more here"
     assert known.has_reason(extra_batch) == is_known

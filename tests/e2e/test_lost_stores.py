@@ -145,7 +145,9 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
     if good is not None:
         assert shown(board) == good
     board.must("republish", *(["--accept-loss"] if is_lost else []))
-    assert "needs repair" not in board.run("status").stdout
+    report = board.run("status").stdout
+    assert "web worker" in report
+    assert "needs repair" not in report
     wait_until(lambda: not noticed(board), "the warnings to end")
 
 
