@@ -381,8 +381,8 @@ def test_unwritable_environment_path_is_reported(checkout: Checkout) -> None:
 
 def test_read_only_checkout_uses_the_cache_directory() -> None:
     nobody = 65534
-    # Root can write everywhere, and nobody else can look into pytest's directories.
-    with tempfile.TemporaryDirectory() as directory:
+    # Root can write everywhere, and nobody else can look into pytest's directories or a private TMPDIR, as on macOS.
+    with tempfile.TemporaryDirectory(dir="/tmp" if os.geteuid() == 0 else None) as directory:
         Path(directory).chmod(0o777)
         checkout = Checkout(Path(directory))
         for path in [checkout.root, *checkout.root.rglob("*")]:
