@@ -113,6 +113,19 @@ def test_broken_cluster_is_repaired_for_the_next_test(pytester: pytest.Pytester)
 
 
 @pytest.mark.full
+def test_topic_is_created_while_the_first_broker_is_cut_off(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        def test_it(kafka_cluster, kafka_topic):
+            kafka_cluster.partition([1], [2, 3])
+            for name in (None, "orders"):
+                assert {2, 3} <= set(kafka_cluster.isr_of(kafka_topic(name=name), 0))
+        """
+    )
+    run(pytester).assert_outcomes(passed=1)
+
+
+@pytest.mark.full
 def test_killed_broker_is_restarted_for_the_next_topic(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
