@@ -49,6 +49,7 @@ class Target:
 
 @pytest.fixture(scope="session")
 def ours() -> Iterator[Target]:
+    """A running tinykraft broker."""
     with BrokerProcess(overrides=OVERRIDES) as broker:
         yield Target("ours", broker.bootstrap_servers)
 

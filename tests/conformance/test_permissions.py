@@ -5,7 +5,6 @@ Further users have a few ACLs, so that they pass a request's first authorization
 or the API table, record them again: `KAFKA_ANSWERS=write pytest --tier soak tests/conformance/test_permissions.py -k
 apache_kafka`.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 `guarded` starts that broker with an authorizer and SASL users, and `running.raw(user)` is a connection that is logged in as the
 user. `TABLE` lists the APIs that tinykraft serves, each with its versions `first` to `last`. `requests` returns the field values
 of sample requests by API key, and `built` turns such values into the request of one version.

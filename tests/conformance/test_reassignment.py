@@ -3,7 +3,6 @@
 Replicas are moved by raw requests, by Kafka's tool and by our tools. To keep a move in progress, a test throttles it to one byte
 per second or stops the target broker.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 `Cluster` is the admin client of our tools, whereas `testing.Cluster` starts brokers. `theirs` runs one of Kafka's tools, and
 `lines` and `output` split output into lines with normalized spaces. `throttles.RATES` names the two throttle rates of a broker,
 and `LEADERS` and `FOLLOWERS` the two lists of throttled replicas of a topic. A `Move` is (replicas, adding, removing).

@@ -2,7 +2,6 @@
 
 `test_permissions` sends the same requests over SASL.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 tinykraft's API table (`BY_KEY`, `served_on`) gives each API's versions, `first` to `last`. `UNADVERTISED` and `ADVERTISED_FIRST`
 are the exceptions in which ApiVersions omits an API or names another first version. `built` makes a request from plain values.
 """

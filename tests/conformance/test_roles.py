@@ -1,6 +1,5 @@
 """What clients see of a secured cluster with one broker-only node (1) and one controller-only node (2).
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 `nodes.client(user)` gives the client settings of a user, by default of the super user. `main` is the `tinykraft` command line.
 """
 

@@ -1,6 +1,5 @@
 """Conformance tests of SASL on tinykraft and Apache Kafka: real clients with every mechanism, then malformed logins.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 `BlockingConnection` is our own client, and `IdentityProvider` a fake OAuth server that signs tokens. `upsertion` builds the SCRAM
 credential of a user, and `tool` runs one of Kafka's command line tools.
 """

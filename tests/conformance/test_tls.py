@@ -2,7 +2,6 @@
 
 The key stores are PEM files, until one test replaces the broker's by a PKCS12 file.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
 `CertificateAuthority.issue` makes a certificate, whose `settings` are the matching `ssl.*` properties. `tool` runs one of Kafka's
 command line tools.
 """

@@ -1,8 +1,7 @@
 """Checks with Kafka's dump-log that tinykraft and Apache Kafka write the same files and records for transactions.
 
-The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier. A
-`Transactor` is a transactional producer made of raw requests, whose methods return the names of error codes. It speaks the `OLD`
-protocol, or the `NEW` one (version 2, KIP-890), which raises the producer epoch at the end of each transaction.
+A `Transactor` is a transactional producer made of raw requests, whose methods return the names of error codes. It speaks the
+`OLD` protocol, or the `NEW` one (version 2, KIP-890), which raises the producer epoch at the end of each transaction.
 """
 
 import json

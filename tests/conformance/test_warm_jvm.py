@@ -1,7 +1,7 @@
 """Tests of the reused JVM in peers/java.py: a program's output and exit status equal those in a new JVM, whatever ran before.
 
 To save start-up time, `run_program` and `tool` run Java programs in one long-lived ("warm") JVM. java/Habits.java does one thing
-that could disturb such a JVM (a "habit"), selected by its first argument. The fixture `ours` is a running tinykraft broker.
+that could disturb such a JVM (a "habit"), selected by its first argument.
 """
 
 import os

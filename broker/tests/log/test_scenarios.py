@@ -1,7 +1,7 @@
 """Runs the log's scenario files (`testdata/*.txt`), whose commands `stage.py` implements, and compares their output.
 
 A scenario file lists commands, such as appends and crashes, each block followed by its expected output. `LogStage` runs them on a
-log on a simulated disk. The fixture `rewrite` is true with `pytest --rewrite`, which updates the files instead of comparing.
+log on a simulated disk.
 """
 
 from pathlib import Path

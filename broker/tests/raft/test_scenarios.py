@@ -1,7 +1,6 @@
 """Runs the Raft scenario files (`testdata/*.txt`) and compares their output. Those named `alone*` have a single voter.
 
-A scenario file lists commands, each block followed by its expected output. A stage is the object that runs the commands. The
-fixture `rewrite` is true with `pytest --rewrite`, which updates the expected output instead of comparing it.
+A scenario file lists commands, each block followed by its expected output. A stage is the object that runs the commands.
 """
 
 from pathlib import Path

@@ -178,6 +178,7 @@ def overrides() -> dict[str, str]:
 
 @pytest.fixture(scope="session")
 def ours() -> Iterator[BrokerProcess]:
+    """A running tinykraft broker."""
     with BrokerProcess(overrides=OVERRIDES) as broker:
         yield broker
 

@@ -1,7 +1,7 @@
 """Follows the first section of the Celery transport's README in a new virtual environment and a new Django project.
 
-The fixture `ours` is a running tinykraft broker. `build` and `install` make a wheel and install it, and `must` runs a program and
-returns its output. The README's example sends a task with a countdown, which prints "Hello, Ada".
+`build` and `install` make a wheel and install it, and `must` runs a program and returns its output. The README's example sends a
+task with a countdown, which prints "Hello, Ada".
 """
 
 import os

@@ -1,8 +1,7 @@
 """Takes snapshots of real brokers, and checks consumer lag, the number of requests, and brokers that hang or are unreachable.
 
 A snapshot (`Cluster`) has a Kafka cluster's brokers, partitions and groups at one moment, and a group's `positions` are its
-offsets by partition. The fixtures come from tinykraft's pytest plugin: `kafka_broker` is shared by all tests, `kafka_cluster` has
-three brokers, and `kafka_topic` creates a new topic.
+offsets by partition.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
 """Tests `Watch`, which takes repeated snapshots of real brokers: connection reuse, caching, and brokers that die or hang.
 
-The fixtures come from tinykraft's pytest plugin: `kafka_broker` is shared by all tests, `kafka_cluster` has three brokers, and
-`kafka_topic` creates a new topic. A watch queries rarely changing values every SELDOM_SECONDS. It waits SOFT_TIMEOUT_SECONDS for
-a slow broker, and may then use that broker's responses of the last RECENT_SECONDS.
+A watch queries rarely changing values every SELDOM_SECONDS. It waits SOFT_TIMEOUT_SECONDS for a slow broker, and may then use
+that broker's responses of the last RECENT_SECONDS.
 """
 
 import asyncio

@@ -1,8 +1,4 @@
-"""Tests the DeleteGroups handler. The fixture `ready` is a broker that already has the offsets topic.
-
-`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index, and `kept` returns a group's committed
-offsets.
-"""
+"""Tests the DeleteGroups handler."""
 
 import pytest
 from tinykraft_wire.protocol.messages.delete_groups import DeleteGroupsRequest

@@ -1,4 +1,4 @@
-"""Tests the DescribeGroups handler for classic groups. The fixture `ready` is a broker that already has the offsets topic."""
+"""Tests the DescribeGroups handler for classic groups."""
 
 import pytest
 from tinykraft.server.security.authorized_operations import GROUP_OPERATIONS, NOT_ASKED

@@ -1,4 +1,4 @@
-"""Tests the Heartbeat handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
+"""Tests the Heartbeat handler of classic groups."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

@@ -1,7 +1,4 @@
-"""Tests the ListGroups handler. The fixture `ready` is a broker that already has the offsets topic.
-
-`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index.
-"""
+"""Tests the ListGroups handler."""
 
 import pytest
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest

@@ -1,8 +1,4 @@
-"""Tests the OffsetDelete handler, which deletes a group's offsets in topics that it is not subscribed to.
-
-`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index, and `kept` returns a group's committed
-offsets.
-"""
+"""Tests the OffsetDelete handler, which deletes a group's offsets in topics that it is not subscribed to."""
 
 from copy import deepcopy
 

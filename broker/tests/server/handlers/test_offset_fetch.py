@@ -1,7 +1,4 @@
-"""Tests the OffsetFetch handler: one group or several, selected partitions or all, and topics by name or id.
-
-`commit({topic: partitions})` builds an OffsetCommit of the offsets 10 + partition index.
-"""
+"""Tests the OffsetFetch handler: one group or several, selected partitions or all, and topics by name or id."""
 
 import uuid
 from typing import Any

@@ -8,9 +8,11 @@ from tinykraft.testing.certificates import Certificate, CertificateAuthority
 
 @pytest.fixture
 def authority(tmp_path: Path) -> CertificateAuthority:
+    """A fresh certificate authority."""
     return CertificateAuthority(tmp_path)
 
 
 @pytest.fixture
 def own(authority: CertificateAuthority) -> Certificate:
+    """A broker certificate that `authority` has issued."""
     return authority.issue("broker")

@@ -1,7 +1,6 @@
 """Tests TLS contexts built from Kafka's `ssl.*` settings, with in-memory handshakes: trust, versions, suites and errors.
 
-From conftest.py: `authority` is a fresh certificate authority, and `own` is a broker certificate that it has issued. A
-certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `pem_of` loads these stores.
+A certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `pem_of` loads these stores.
 IDENTIFICATION is `ssl.endpoint.identification.algorithm`; an empty value turns the check of the host name off.
 """
 

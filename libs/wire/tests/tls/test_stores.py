@@ -1,7 +1,6 @@
 """Tests reading Kafka's key stores and trust stores in PEM and PKCS12, and the error messages for unusable ones.
 
-From conftest.py: `authority` is a fresh certificate authority, and `own` is a broker certificate that it has issued. A
-certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `own.path` is the key store, and
+A certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `own.path` is the key store, and
 `pem_of` loads the stores. KEY_STORE and TRUST_STORE are the settings that name files; KEY, CHAIN and TRUSTED are those that hold
 PEM text directly.
 """

@@ -1,8 +1,7 @@
 """Tests of the console's pages (records, topics, groups, quorum, outbox, dead letters, access) against a real broker.
 
-The fixture `log` writes records (`log.write`, which returns the offset) and commits offsets (`log.commit`) in partition 0 of a
-real broker. Pages are drawn from a snapshot of the cluster, and `?at=-1000` selects the one of a second ago. A post's journey is
-the page that follows its event from the outbox to the consumer groups. `History(id).create()` builds that event.
+Pages are drawn from a snapshot of the cluster, and `?at=-1000` selects the one of a second ago. A post's journey is the page that
+follows its event from the outbox to the consumer groups. `History(id).create()` builds that event.
 
 `services` fakes the other services, including their outboxes (`unsent`, `events`).
 

@@ -1,6 +1,6 @@
 """The console's page of the Celery queues, on a real broker. The console is the part of the site that shows the Kafka cluster.
 
-A queue has three topics: `<project>.queue.<name>`, `.delayed.` and `.dead.`. The fixture `log` writes records to the broker.
+A queue has three topics: `<project>.queue.<name>`, `.delayed.` and `.dead.`.
 """
 
 import json

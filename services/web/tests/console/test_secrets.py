@@ -1,8 +1,6 @@
 """Checks that the console shows deleted or hidden texts, which the Kafka log still contains, only to staff.
 
 The console shows a record's text to the public only if the article or comment service still shows that text.
-
-The fixture `log` writes records to a real broker, and a `History` builds one article's events.
 """
 
 import dataclasses

@@ -1,7 +1,6 @@
 """What the console (the pages that show the Kafka cluster) says about Kafka transactions, on a real broker.
 
-The fixture `log` writes records (`log.write`, which returns the offset) and commits offsets (`log.commit`) in partition 0 of a
-real broker. `Transacting` is a transactional producer, and `guest` a browser. LSO is the last stable offset.
+`Transacting` is a transactional producer, and `guest` a browser. LSO is the last stable offset.
 """
 
 import re

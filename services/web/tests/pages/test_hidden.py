@@ -1,8 +1,7 @@
 """Checks that only its author and staff see a hidden post and its comments, and that nobody sees those of a deleted post.
 
-Staff hide a post by giving it a `hidden_reason`. `services` is an in-memory fake of the backend services: `article()` adds a
-post, `comment()` a comment, and `now` holds the data. /a/ID is a post's page, and /c/ID redirects to a comment. A refused form
-must show the typed text again.
+Staff hide a post by giving it a `hidden_reason`. /a/ID is a post's page, and /c/ID redirects to a comment. A refused form must
+show the typed text again.
 
 Korean test data: 광고(입니다) "advertising", 비밀 댓글 "secret comment", 긴 글 "long text", 고친 글 "edited text".
 """

@@ -1,7 +1,6 @@
 """Tests of the list pages (home, boards, popular posts): content, sorting, pagination, and outages of other services.
 
-Services named in `services.down` answer 503, and `services.asked` lists the requests that they got. /b/SLUG lists one board (a
-forum section): board 1 is "free", and board 2 is "questions". Korean titles are arbitrary test data.
+/b/SLUG lists one board (a forum section): board 1 is "free", and board 2 is "questions". Korean titles are arbitrary test data.
 """
 
 import html

@@ -1,7 +1,6 @@
 """Tests of a member's profile page, with their posts and comments, and of the links that lead to it.
 
-`services.hold()` freezes read-view, like a stalled consumer, until `release()`. Services named in `services.down` answer 503, and
-`services.asked` lists the requests that they got.
+`services.hold()` freezes read-view, like a stalled consumer, until `release()`.
 
 /u/NAME is a profile, /a/ID a post and /c/ID a comment. In the test data, 글 means "post" and 댓글 "comment".
 """

@@ -1,7 +1,7 @@
 """Tests of the search page: the queries that it sends to a fake search service, and which results it shows to whom.
 
 `services` fakes the backend services: `services.found` is the response to every search, and `services.searched` lists the queries
-received. Services named in `services.down` answer 503, and `services.asked` lists the requests that they got.
+received.
 """
 
 from collections.abc import Callable

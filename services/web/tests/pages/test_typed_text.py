@@ -1,6 +1,5 @@
 """Tests of unusual text in forms and pages: overlong, decomposed (NFD), right-to-left, or with control characters.
 
-`services` is an in-memory fake of the backend services: `article()` adds a post, `comment()` a comment, and `now` holds the data.
 /b/free/new is the form for a new post. The console is the set of pages that show Kafka records.
 """
 
