@@ -19,6 +19,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 from django.utils import timezone
 from service_suite import Database, database_at
+from servicekit.outbox import refusals
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
@@ -93,6 +94,29 @@ def test_a_row_that_is_written_during_a_purge_does_not_count_as_earlier(database
     earlier = OutboxEvent.objects.filter(written_before("created_at", timezone.now()))
     OutboxEvent.objects.create(topic="t", key="k", value=b"new")
     assert not earlier.exists()
+
+
+@pytest.mark.parametrize("refusal", [refusals.TASK_NOT_SENT, refusals.NOT_ACKNOWLEDGED])
+def test_row_that_was_refused_during_an_outage_is_waited_for(database, monkeypatch, refusal):
+    row = OutboxEvent.objects.create(topic="t", key="k", value=b"new", refusal=refusal, retry_at=timezone.now())
+    monkeypatch.setattr(outbox, "SEND_SECONDS", 0.0)
+    with pytest.raises(CommandError, match=f"1 refused by t: {refusals.reason_of(refusal)}"):
+        purge("before")
+
+    def send_and_wait(*arguments):
+        OutboxEvent.objects.filter(id=row.id).update(refusal="", retry_at=None, sent_at=timezone.now())
+        wait(*arguments)
+
+    wait = outbox.wait_until
+    monkeypatch.setattr(outbox, "wait_until", send_and_wait)
+    # A permanent refusal beside it ends the purge without a wait.
+    poison = OutboxEvent.objects.create(topic="u", key="k", value=b"big", refusal="MSG_SIZE_TOO_LARGE", retry_at=timezone.now())
+    with pytest.raises(CommandError, match="1 refused by u: the event is too large"):
+        purge("before")
+    poison.delete()
+    assert OutboxEvent.objects.get().sent_at is None
+    assert purge("before") == ""
+    assert OutboxEvent.objects.get().sent_at is not None
 
 
 def test_unsent_events_stay_and_are_waited_for(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:

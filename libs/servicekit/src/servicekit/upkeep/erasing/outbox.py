@@ -11,6 +11,8 @@ from servicekit.upkeep.erasing.batches import batches, written_before
 from servicekit.upkeep.erasing.waiting import NotErased, wait_until
 
 SEND_SECONDS = 60.0  # How long to wait for the relay to send at least one more event.
+# After a broker outage, rows keep these errors until the relay's next retry. Waiting does not help with any other error.
+TRANSIENT_ERRORS = (refusals.TASK_NOT_SENT, refusals.NOT_ACKNOWLEDGED)
 
 
 def wait_until_sent(began: datetime) -> None:
@@ -24,13 +26,12 @@ def _wait_until_sent(alias: str) -> None:
     # Ignore events that are written from now on. They are told apart by id, not by `began`, since the clock may be set back.
     unsent = unsent.filter(id__lte=unsent.aggregate(last=Max("id", default=-1))["last"])
     while count := unsent.count():
-        if refused := refusals.summary(alias):  # Kafka or Celery rejects an event, so waiting would not help
-            raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
-        wait_until(
-            lambda: unsent.count() < count,
-            SEND_SECONDS,
-            f"{count} events wait in the outbox, and none was sent for {SEND_SECONDS:.0f} s; does the worker run?",
-        )
+        problem = f"{count} events wait in the outbox, and none was sent for {SEND_SECONDS:.0f} s; does the worker run?"
+        for refused in refusals.summary(alias):
+            problem = f"events wait in the outbox, {refused}; see `manage.py outbox`"
+            if refused.error not in TRANSIENT_ERRORS:
+                raise NotErased(problem)
+        wait_until(lambda: unsent.count() < count, SEND_SECONDS, problem)
 
 
 def forget(began: datetime) -> None:
