@@ -38,7 +38,7 @@ RELEASES = (
     "dfb49c31",
     "76574597",
     "v0.20.0",
-    "v1.0.0",
+    "ac382efe",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
