@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from board_rules.masks import mask, unmask
@@ -39,9 +39,13 @@ class Message:
     address: str  # In lower case; it may be empty.
     subject: str
     text: str
-    files: list[tuple[str, bytes]]
-    problems: list[str]
+    files: list[tuple[str, bytes]]  # Names and contents. In Markdown, the link destination `attachment:0` means the first.
+    problems: list[str]  # Remarks for the command's report.
     is_markdown: bool = False
+    losses: list[str] = field(default_factory=list)  # What is missing from the text. Both the post and the report say it.
+    is_mail: bool = True  # Only mails are threaded by their subjects, and have footers.
+    is_verbatim: bool = False  # The title and the text stay exactly as they are, with any addresses in them.
+    readers: str = ""  # Who could read it on the board that exported it.
 
 
 def without_addresses(text: str, is_author: Callable[[str], bool]) -> str:

@@ -30,3 +30,5 @@ class Entry(models.Model):
     text_id = models.BigIntegerField(unique=True)
     article_id = models.BigIntegerField()
     state = models.CharField(max_length=12)  # "sending" in the latest import, "interrupted" in an earlier one, or "done".
+    importer_version = models.SmallIntegerField(db_default=1)  # An import repairs the texts that an earlier version made.
+    replaced_id = models.BigIntegerField(null=True)  # The same message in a wrong thread, which a repair has yet to remove.
