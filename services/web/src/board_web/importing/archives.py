@@ -1,75 +1,113 @@
-"""Splits an mbox or JSON Lines file, which may be gzipped, into messages. docs/import.md describes the formats."""
+"""Splits an mbox or JSON Lines file, which may be gzipped, into messages. docs/import.md describes the formats.
 
+The steps are generators, so only one message is in memory at a time. `mail` and `json_lines` parse the single messages.
+"""
+
+import codecs
 import gzip
-import json
 import zlib
-from collections.abc import Callable, Iterator
-from io import BufferedReader
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from io import BufferedIOBase, BufferedReader
+from itertools import chain, dropwhile
 from pathlib import Path
-from typing import Any
 
 from django.core.management.base import CommandError
-from rest_framework import serializers
-from servicekit.outbox.publishing import now
 
-from board_web.importing import mail
+from board_web.importing import json_lines, mail
 from board_web.importing.message import Message
 
 BYTES_MAX = 40_000_000  # Of one message with its files. Parsing a mail takes four times that much memory.
+GZIP_MAGIC = b"\x1f\x8b"
+# Python's `email` package has no exception of its own for malformed input, and raises any of these.
+PARSE_ERRORS = (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError)
+Complain = Callable[[str], object]
 
 
-class LineInput(serializers.Serializer[Any]):
-    id, date = serializers.CharField(), serializers.DateTimeField()
-    parent, author, email, title, text = (serializers.CharField(default="", trim_whitespace=False) for _ in range(5))  # type: ignore[assignment]
-    markdown, files = serializers.BooleanField(default=False), serializers.ListField(child=serializers.CharField(), default=list)
+@dataclass(frozen=True)
+class _Format:
+    begins_message: Callable[[bytes], object]  # Its result is true for the first line of a message.
+    parse: Callable[[bytearray], Message]
 
 
-def read(path: Path, file: BufferedReader, complain: Callable[[str], object]) -> Iterator[tuple[str, Message]]:
-    """Yield each message with its place. Raises CommandError for a file of another format."""
-    raw, first_line, is_json = bytearray(), 0, False
-    for number, line in enumerate(_lines(file, lambda error: complain(f"{path.name}: its end is damaged: {error}")), start=1):
-        if not first_line:
-            is_json = (line := line.removeprefix(b"\xef\xbb\xbf")).lstrip().startswith(b"{")
-            if line.strip() and not is_json and not mail.SEPARATOR.match(line):
-                raise CommandError(f"{path} is neither an mbox nor JSON Lines; if it is a ZIP file, unpack it first")
-        if not line or is_json or mail.SEPARATOR.match(line):
-            place = f"{path.name}, line {first_line}"
-            try:
-                if len(raw) > BYTES_MAX:
-                    raise ValueError(f"it has more than {BYTES_MAX // 10**6} MB")
-                if raw and not raw.isspace():
-                    yield place, _parse_line(raw, path.parent.resolve()) if is_json else mail.parse(raw)
-            except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError) as error:
-                complain(f"{place}: not imported: {error}")
-            raw, first_line = bytearray(), number
-        raw += line if len(raw) <= BYTES_MAX else b""
+@dataclass
+class _Line:
+    number: int
+    data: bytes
 
 
-def _lines(file: BufferedReader, complain: Callable[[Exception], object]) -> Iterator[bytes]:
-    stream = gzip.GzipFile(fileobj=file) if file.peek(2).startswith(b"\x1f\x8b") else file
+@dataclass
+class _RawMessage:
+    first_line: int
+    data: bytearray = field(default_factory=bytearray)
+
+    @property
+    def is_too_large(self) -> bool:
+        return len(self.data) > BYTES_MAX
+
+
+def read(path: Path, file: BufferedReader, complain: Complain) -> Iterator[tuple[str, Message]]:
+    """Yield each message with its place, such as "a.mbox, line 7". `complain` gets a sentence about each that is left out.
+
+    Raises CommandError for a file of another format.
+    """
+    lines = dropwhile(lambda line: not line.data.strip(), _lines(path, file, complain))
+    first_line = next(lines, None)
+    if first_line is None:
+        return
+    file_format = _detect_format(path, first_line.data)
+    for raw in _split(chain([first_line], lines), file_format):
+        place = f"{path.name}, line {raw.first_line}"
+        if raw.is_too_large:
+            complain(f"{place}: not imported: it has more than {BYTES_MAX // 10**6} MB")
+            continue
+        try:
+            message = file_format.parse(raw.data)
+        except PARSE_ERRORS as error:
+            complain(f"{place}: not imported: {error}")
+            continue
+        yield place, message
+
+
+def _detect_format(path: Path, first_line: bytes) -> _Format:
+    if first_line.lstrip().startswith(b"{"):
+        directory = path.parent.resolve()
+        return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory, BYTES_MAX))
+    if mail.SEPARATOR.match(first_line):
+        return _Format(begins_message=mail.SEPARATOR.match, parse=mail.parse)
+    raise CommandError(f"{path} is neither an mbox nor JSON Lines; if it is a ZIP file, unpack it first")
+
+
+def _split(lines: Iterable[_Line], file_format: _Format) -> Iterator[_RawMessage]:
+    """Group the lines into messages. A message stops growing once it is too large."""
+    current = None
+    for line in lines:
+        if current is None:
+            current = _RawMessage(line.number)
+        elif file_format.begins_message(line.data):
+            yield current
+            current = _RawMessage(line.number)
+        if not current.is_too_large:
+            current.data += line.data
+    if current is not None:
+        yield current
+
+
+def _lines(path: Path, file: BufferedReader, complain: Complain) -> Iterator[_Line]:
+    """Yield the lines after decompression, without a byte order mark. A damaged gzip file is read up to the damage."""
+    is_gzipped = file.peek(len(GZIP_MAGIC)).startswith(GZIP_MAGIC)
+    stream = gzip.GzipFile(fileobj=file) if is_gzipped else file
     try:
-        while line := stream.readline(BYTES_MAX + 1):
-            yield line
-            while line and not line.endswith(b"\n"):  # The rest of a line that is too long.
-                line = stream.readline(BYTES_MAX)
+        for number, data in enumerate(_bounded_lines(stream), start=1):
+            yield _Line(number, data.removeprefix(codecs.BOM_UTF8) if number == 1 else data)
     except (EOFError, zlib.error, gzip.BadGzipFile) as error:
-        complain(error)
-    yield b""  # Ends the last message.
+        complain(f"{path.name}: its end is damaged: {error}")
 
 
-def _parse_line(raw: bytearray, directory: Path) -> Message:
-    given = {name: value for name, value in json.loads(mail.decode(bytes(raw), None)).items() if value not in ("", None)}
-    if not (form := LineInput(data=given)).is_valid():
-        raise ValueError(json.dumps(form.errors))
-    line = form.validated_data
-    if not 0 < line["date"].timestamp() <= now().timestamp():
-        raise ValueError("its date is not between 1970 and now")
-    files, problems = list[tuple[str, bytes]](), [f"the field {name!r} is unknown" for name in given.keys() - form.fields.keys()]
-    for name in line["files"]:
-        path, room = (directory / name).resolve(), BYTES_MAX - sum(len(data) for _, data in files)
-        if path.is_relative_to(directory) and path.is_file() and path.stat().st_size <= room:
-            files.append((path.name, path.read_bytes()))
-        else:
-            problems.append(f"{name} is not imported: it is too large, or no file in {directory}")
-    who, references = (line["author"], line["email"].strip().lower()), [line["parent"]] if line["parent"] else []
-    return Message(line["id"], references, line["date"], *who, line["title"], line["text"], files, problems, line["markdown"])
+def _bounded_lines(stream: BufferedIOBase) -> Iterator[bytes]:
+    """Yield each line, but of a very long one only enough to make its message too large."""
+    is_line_start = True
+    while piece := stream.readline(BYTES_MAX + len(codecs.BOM_UTF8) + 1):
+        if is_line_start:
+            yield piece
+        is_line_start = piece.endswith(b"\n")

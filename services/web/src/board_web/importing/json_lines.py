@@ -1,0 +1,137 @@
+"""Parses one line of a JSON Lines archive into a message, and reads the files that it names. docs/import.md has the fields."""
+
+import json
+import re
+from datetime import datetime
+from pathlib import Path, PureWindowsPath
+from typing import Any
+from urllib.parse import unquote
+
+from board_rules.reading.policy import AUDIENCES
+from rest_framework import serializers
+from servicekit.outbox.publishing import now
+
+from board_web.importing import mail
+from board_web.importing.message import Message
+
+_LINK_DESTINATION = re.compile(
+    r"""
+    (?P<before> \] [(:] \s{0,9}+ )        # "](" of a link or a picture, or "]:" of a link reference definition
+    (?: < (?P<bracketed> [^<>\n]++ ) >    # a destination in angle brackets may have spaces
+      | (?P<bare> (?: [^\s()]++ | \( [^\s()]*+ \) )++ )   # any other may have pairs of parentheses
+    )
+    """,
+    re.VERBOSE,
+)
+
+
+class LineInput(serializers.Serializer[Any]):
+    id = serializers.CharField()
+    date = serializers.DateTimeField()
+    parent = serializers.CharField(default="", allow_blank=True)
+    author = serializers.CharField(default="", trim_whitespace=False)
+    email = serializers.CharField(default="", allow_blank=True)
+    title = serializers.CharField(default="", trim_whitespace=False)
+    text = serializers.CharField(default="", trim_whitespace=False)
+    markdown = serializers.BooleanField(default=False)
+    files = serializers.ListField(child=serializers.CharField(), default=list)
+    verbatim = serializers.BooleanField(default=False)
+    readers = serializers.ChoiceField(
+        AUDIENCES, default="", error_messages={"invalid_choice": f'"{{input}}" is not one of {", ".join(AUDIENCES)}.'}
+    )
+
+    def validate_date(self, date: datetime) -> datetime:
+        if not 0 < date.timestamp() <= now().timestamp():
+            raise serializers.ValidationError("It is not between 1970 and now.")
+        return date
+
+
+class _UnusableFile(Exception):
+    """Says why a file is left out. The post shows the reason, so it must not have a path of the server."""
+
+
+def parse(raw: bytes, directory: Path, bytes_max: int) -> Message:
+    """Return the line's message, with up to `bytes_max` of files from the resolved `directory`. Raises ValueError."""
+    given = _given_fields(raw)
+    form = LineInput(data=given)
+    if not form.is_valid():
+        raise ValueError(json.dumps(form.errors))
+    line = form.validated_data
+    message = Message(
+        id=line["id"],
+        references=[line["parent"]] if line["parent"] else [],
+        time=line["date"],
+        name=line["author"],
+        address=line["email"].lower(),
+        subject=line["title"],
+        text=line["text"],
+        files=[],
+        problems=[f"the field {name!r} is unknown" for name in given if name not in form.fields],
+        is_markdown=line["markdown"],
+        is_mail=False,
+        is_verbatim=line["verbatim"],
+        readers=line["readers"],
+    )
+    positions = _add_files(message, line["files"], directory, bytes_max)
+    if message.is_markdown:
+        message.text = _link_attachments(message.text, positions)
+    return message
+
+
+def _given_fields(raw: bytes) -> dict[str, Any]:
+    """Return the fields that have a value. A database's export writes null or "" for the others."""
+    fields = json.loads(mail.decode(raw, None))
+    if not isinstance(fields, dict):
+        raise ValueError("it is not a JSON object")
+    return {name: value for name, value in fields.items() if value not in ("", None)}
+
+
+def _add_files(message: Message, paths: list[str], directory: Path, bytes_max: int) -> dict[str, int]:
+    """Add each file to the message's files or to its losses. Returns the position in `message.files` by path."""
+    positions = {}
+    room = bytes_max
+    for path in dict.fromkeys(paths):
+        try:
+            content = _locate(path, directory, room).read_bytes()
+        except _UnusableFile as reason:
+            message.losses.append(f"{_public_name(path)} is not imported: {reason}")
+            continue
+        room -= len(content)
+        positions[path] = len(message.files)
+        message.files.append((Path(path).name, content))
+    return positions
+
+
+def _public_name(path: str) -> str:
+    """Return a relative path as it is, and only the last part of an absolute one."""
+    parts = PureWindowsPath(path)  # This class understands the paths of both Windows and Unix.
+    return parts.name if parts.anchor else path
+
+
+def _locate(path: str, directory: Path, bytes_max: int) -> Path:
+    """Return the place of a file that can be read. Raises _UnusableFile."""
+    try:
+        file = (directory / path).resolve()
+        if not file.is_relative_to(directory):
+            raise _UnusableFile("it is outside the archive's directory")
+        if not file.is_file():
+            raise _UnusableFile("the archive's directory has no such file")
+        if file.stat().st_size > bytes_max:
+            raise _UnusableFile("it is too large")
+        file.open("rb").close()
+    except (OSError, RuntimeError) as error:  # Before Python 3.13, a loop of symbolic links is a RuntimeError.
+        raise _UnusableFile("it cannot be read") from error
+    return file
+
+
+def _link_attachments(text: str, positions: dict[str, int]) -> str:
+    """Replace each link destination that is one of the paths by `attachment:N`, where N is its position."""
+
+    def replacement(link: re.Match[str]) -> str:
+        destination = link["bracketed"] or link["bare"]
+        for path in (destination, unquote(destination).removeprefix("./")):
+            if path in positions:
+                return f"{link['before']}attachment:{positions[path]}"
+        return link[0]
+
+    return _LINK_DESTINATION.sub(replacement, text)
