@@ -15,6 +15,7 @@ ALIASES = {
     "board_web.console.letters": "board_web.console.dead_letters",
     "board_web.console.looks": "board_web.console.snapshots",
     "board_web.console.telling": "board_web.console.descriptions",
+    "board_web.importing.archives:LineInput": "board_web.importing.json_lines:LineInput",
     "board_web.live.heard": "board_web.live.update_counter",
     "board_web.members.portraits": "board_web.pictures.thumbnails",
     "board_web.text_limits": "board_rules.text_limits",
