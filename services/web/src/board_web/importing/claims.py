@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from django.core.files.storage import default_storage
+from django.db.models import F
 from servicekit.outbox.idling import wake_after_commit
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
@@ -12,15 +13,31 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients.http import Refused, ask
+from board_web.importing import authors, names
 from board_web.importing.models import Author, digest
+from board_web.mail.models import Subscription
 from board_web.pictures import removing, uses
 from board_web.pictures.models import Picture, file_name
 from board_web.uploads import operations
 
 
 def claim(user: User, **_: object) -> None:
-    """Make the texts under the user's confirmed address theirs, unless somebody who shares the address was first."""
-    Author.objects.filter(key=digest(user.email.lower()), member_id=None).update(member_id=user.id, due_at=now())
+    """Make the user's texts under their confirmed address theirs, unless somebody who shares the address was first."""
+    if user.is_waiting:
+        return
+    of_address = authors.sharing(digest(user.email.lower()))
+    own_names = names.own_names(user.name, set(of_address.values_list("name", flat=True)))
+    of_address.filter(name__in=own_names, member_id=None).update(member_id=user.id, due_at=now())
+    wake_after_commit()
+
+
+def finish_import() -> None:
+    """Note that the services have an import's texts, and start their hand-overs. Call it in a transaction."""
+    Picture.objects.filter(owner__author__isnull=False, seen_at=None).update(seen_at=now())
+    Author.objects.filter(is_importing=True).update(is_importing=False)
+    Author.objects.exclude(member_id=None).update(due_at=now())
+    for subscription in Subscription.objects.filter(confirmed_email=F("user__email")).order_by("since"):
+        claim(subscription.user)
     wake_after_commit()
 
 
