@@ -225,3 +225,11 @@ def test_imported_article_moves_to_the_list_of_the_account_that_takes_it_over(st
     created = history.create(BEGIN)
     events = [replace(created, data=created.data | {"writer_id": str(IMPORT_MARK)}), history.update()]
     assert [name for name in projection.change(document(events[::step])).places if "writer" in name] == ["writer:5"]
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_imported_article_leaves_the_list_of_an_account_when_a_repair_corrects_its_author(step: int) -> None:
+    history = History(str(IMPORT_MARK))
+    created, taken_over, repaired = history.create(BEGIN), history.update(), history.update()
+    events = [created, taken_over, replace(repaired, data=repaired.data | {"writer_id": str(IMPORT_MARK)})]
+    assert [name for name in projection.change(document(events[::step])).places if "writer" in name] == [f"writer:{IMPORT_MARK}"]

@@ -110,9 +110,9 @@ HANDLERS: dict[str, Handler] = {
 
 def take_content(document: Document | None, article: dict[str, Any]) -> Document:
     """Merge an article from an event or from a response. An item of a short list has an `excerpt` in place of `content`."""
-    # The writer changes at most once, from an imported author to an account.
-    is_taken_over = is_imported(article.get("article_id") or article["id"]) and not is_imported(article["writer_id"])
-    stored = take(document, WRITER, {"version": 2 if is_taken_over else 1, "writer_id": article["writer_id"]})
+    # Only an imported article changes its writer: when an account takes it over, or when a later import corrects it.
+    writer_version = article["version"] if is_imported(article.get("article_id") or article["id"]) else 1
+    stored = take(document, WRITER, {"version": writer_version, "writer_id": article["writer_id"]})
     is_same_version = article["version"] == version(stored.get("content"))
     # Ignore an older version. Take the same version again only if it brings a text that is missing here (see `tasks.prune`).
     if article["version"] < version(stored.get("content")) or (is_same_version and (TEXT in stored or "content" not in article)):

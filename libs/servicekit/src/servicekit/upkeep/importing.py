@@ -1,8 +1,9 @@
-"""The base class of the `manage.py import_…` commands, which atomically import one JSON object per line of standard input."""
+"""The base classes of the `manage.py import_…` and `repair_…` commands, which read one JSON object per line."""
 
 import json
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import asdict, dataclass
 from itertools import islice
 from pathlib import Path
 from typing import Any, ClassVar
@@ -38,3 +39,43 @@ class ImportCommand(BaseCommand):
         except (ValueError, ValidationError, IntegrityError) as error:
             raise CommandError(f"nothing was imported: {error}") from error
         self.stdout.write(f"imported {count} {self.noun}")
+
+
+@dataclass(frozen=True)
+class StoredText:
+    """A text of an imported thread as its service has it now. A repeated import decides by it what it may repair."""
+
+    id: int
+    writer_id: int
+    content: str
+    above_id: int | None = None  # The text that it answers.
+    board_id: int | None = None  # Only the first text of a thread has one.
+    is_edited: bool = False
+    is_liked: bool = False
+    is_moderated: bool = False  # Hidden, locked or pinned by staff.
+    is_deleted: bool = False  # Only a placeholder is left, because it has replies.
+
+
+class RepairCommand(ImportCommand):
+    """Takes corrections of imported texts. A subclass also sets `texts` to the function that yields them for `--list`."""
+
+    texts: ClassVar[Callable[[], Iterable[StoredText]]]
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        super().add_arguments(parser)
+        parser.add_argument("--list", type=Path, help="change nothing, but write the texts of imported threads to this file")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        path = options.get("list")
+        if path is None:
+            super().handle(*args, **options)
+            return
+        with path.open("w", encoding="utf-8") as listing:
+            for text in type(self).texts():
+                print(json.dumps(asdict(text)), file=listing)
+
+
+def read_listing(path: Path) -> Iterator[StoredText]:
+    with path.open(encoding="utf-8") as listing:
+        for line in listing:
+            yield StoredText(**json.loads(line))

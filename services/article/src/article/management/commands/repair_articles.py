@@ -1,0 +1,12 @@
+"""`manage.py repair_articles`: the steps with which `./board import` corrects the articles of an earlier import."""
+
+from servicekit.upkeep.importing import RepairCommand
+
+from article.repairing import articles_repair, imported_texts
+
+
+class Command(RepairCommand):
+    help = "Correct imported articles that nobody has edited; article/repairing.py has the fields."
+    noun = "articles"
+    take = articles_repair
+    texts = imported_texts

@@ -1,0 +1,94 @@
+"""Corrects the articles of an earlier `./board import`, unless members or staff have changed them.
+
+The import decides from a listing that may be minutes old, so each condition is checked again under the article's row lock.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from django.conf import settings
+from django.db.models import F
+from rest_framework import serializers
+from servicekit.ids import IMPORT_MARK, IMPORT_STEP, is_imported
+from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.rest.fields import IdField
+from servicekit.rest.neighbours import Neighbours
+from servicekit.upkeep.importing import BATCH, StoredText
+
+from article import audiences, events
+from article.models import CONTENT_MAX, TITLE_MAX, Article
+from article.services import erase
+
+_neighbours = Neighbours(1, timeout_seconds=10.0, as_service=True)
+
+
+class RepairInput(serializers.Serializer[Any]):
+    """The right values of an article, or `remove` for one that has been imported again as a comment."""
+
+    id = IdField()
+    remove = serializers.BooleanField(default=False)
+    title = serializers.CharField(max_length=TITLE_MAX, required=False)
+    content = serializers.CharField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
+    writer_id = IdField(required=False)
+
+
+def imported_texts() -> Iterator[StoredText]:
+    articles = Article.objects.alias(mark=F("id").bitand(IMPORT_STEP - 1)).filter(mark=IMPORT_MARK)
+    return map(_stored_text, articles.iterator(BATCH))
+
+
+def _stored_text(article: Article) -> StoredText:
+    return StoredText(
+        id=article.id,
+        writer_id=article.writer_id,
+        content=article.content,
+        board_id=article.board_id,
+        is_edited=article.modified_at != article.created_at,
+        is_liked=article.like_count > 0,
+        is_moderated=bool(article.hidden_reason) or article.locked or article.pinned,
+    )
+
+
+def articles_repair(records: Iterable[dict[str, Any]]) -> int:
+    """Apply the records, and return how many articles were corrected. Raises ValidationError or Unavailable."""
+    serializer = RepairInput(data=list(records), many=True)
+    serializer.is_valid(raise_exception=True)
+    count = 0
+    for fields in serializer.validated_data:
+        article_id = fields.pop("id")
+        if not is_imported(article_id):
+            raise serializers.ValidationError(f"article {article_id} was not imported from an archive")
+        if fields.pop("remove"):
+            _remove(article_id)
+        elif _correct(article_id, fields):
+            count += 1
+    return count
+
+
+def _correct(article_id: int, fields: dict[str, Any]) -> bool:
+    """`modified_at` stays, because a repair is not its author's edit: no page says "edited", and no mention notifies."""
+    with unit_of_work():
+        article = Article.objects.select_for_update().filter(id=article_id).first()
+        if article is None or _stored_text(article).is_edited:
+            return False
+        if all(getattr(article, name) == value for name, value in fields.items()):
+            return False
+        for name, value in fields.items():
+            setattr(article, name, value)
+        article.version += 1
+        article.save()
+        publish(events.updated(article, audiences.of_article(article)))
+    return True
+
+
+def _remove(article_id: int) -> None:
+    thread = _neighbours.get(f"{settings.COMMENT_URL}/v1/articles/{article_id}/comment-count")
+    if thread is None or thread["comment_count"] > 0:
+        return
+    with unit_of_work():
+        article = Article.objects.select_for_update().filter(id=article_id).first()
+        if article is None:
+            return
+        text = _stored_text(article)
+        if not (text.is_edited or text.is_liked or text.is_moderated):
+            erase(article)

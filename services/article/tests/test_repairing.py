@@ -1,0 +1,59 @@
+"""A repair corrects imported articles, and spares those that somebody has changed since the import listed them."""
+
+import pytest
+from article import repairing
+from article.importing import articles_import
+from article.models import Article
+from article.services import article_delete, article_update, like_set
+from django.core.management import call_command
+from rest_framework.exceptions import ValidationError
+from servicekit.ids import IMPORT_MARK
+from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.identity import Caller
+from servicekit.upkeep.importing import StoredText, read_listing
+
+ID = (1 << 60) | IMPORT_MARK
+WRITER = Caller(7, "kim")
+CORRECTION = {"id": str(ID), "title": "Hike", "content": "Bring tents", "writer_id": "8"}
+
+
+@pytest.fixture(autouse=True)
+def articles(database):
+    fields = {"board_id": "1", "title": "…", "content": "Bring", "writer_id": "7", "created_at": "2019-01-02T03:04:05Z"}
+    articles_import([fields | {"id": str(ID)}, fields | {"id": "5"}])
+
+
+def test_listing_has_only_imported_articles(tmp_path):
+    like_set(article_id=ID, user_id=9, liked=True)
+    call_command("repair_articles", list=tmp_path / "listing")
+    assert list(read_listing(tmp_path / "listing")) == [StoredText(ID, 7, "Bring", board_id=1, is_liked=True)]
+
+
+def test_correction_keeps_likes_and_is_no_edit():
+    like_set(article_id=ID, user_id=9, liked=True)
+    event_count = OutboxEvent.objects.count()
+    assert [repairing.articles_repair([CORRECTION]) for _ in range(2)] == [1, 0]
+    article = Article.objects.get(id=ID)
+    assert (article.title, article.content, article.writer_id, article.like_count) == ("Hike", "Bring tents", 8, 1)
+    assert (article.modified_at, article.version, OutboxEvent.objects.count()) == (article.created_at, 2, event_count + 1)
+
+
+def test_correction_spares_an_edited_a_deleted_and_a_members_article():
+    article_update(article_id=ID, by=WRITER, content="Mine")
+    assert repairing.articles_repair([CORRECTION]) == 0
+    assert Article.objects.get(id=ID).content == "Mine"
+    article_delete(article_id=ID, by=WRITER)
+    assert repairing.articles_repair([CORRECTION]) == 0
+    with pytest.raises(ValidationError, match="not imported"):
+        repairing.articles_repair([CORRECTION | {"id": "5"}])
+
+
+@pytest.mark.parametrize("change", [None, "comment", "like", "edit", "pin"])
+def test_removal_spares_an_article_that_was_touched_meanwhile(change, monkeypatch):
+    monkeypatch.setattr(repairing._neighbours, "get", lambda url: {"comment_count": int(change == "comment")})
+    like_set(article_id=ID, user_id=9, liked=change == "like")
+    Article.objects.update(pinned=change == "pin")
+    if change == "edit":
+        article_update(article_id=ID, by=WRITER, content="Mine")
+    repairing.articles_repair([{"id": str(ID), "remove": True}])
+    assert Article.objects.filter(id=ID).exists() == (change is not None)
