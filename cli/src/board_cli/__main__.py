@@ -254,6 +254,7 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     archive = add("import", "Add a mailing list's archive, or JSON Lines, to a board. After an interruption, run it again.")
     archive.add_argument("files", type=file_or_stream, nargs="+", metavar="FILE", help="also gzipped, or - for standard input")
     archive.add_argument("--board", required=True, metavar="NAME", help="the board as in its address, such as free for /b/free")
+    archive.add_argument("--dry-run", action="store_true", help="print the report, and write nothing to the board")
     move = add("move-uploads", "Move the pictures and exports to an S3 bucket, or back. After an interruption, run it again.")
     move.add_argument("to", metavar="TO", help="s3://bucket/prefix, or the word directory")
     move.add_argument("--from", dest="source", metavar="FROM", help="in containers: the place that the board used before")

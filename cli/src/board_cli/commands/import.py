@@ -1,48 +1,99 @@
-"""`./board import`: web converts the archives into records, the services article and comment add those, and web notes that."""
+"""`./board import`: web converts the archives into records, the services article and comment add those, and web notes that.
+
+The steps are management commands, which exchange files in a work directory. Each can be repeated after an interruption.
+"""
 
 import argparse
 import shutil
 import sys
 import time
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from rich.progress import Progress
 
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.commands.seed import wait_shown
 from board_cli.deployment import lock
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep.republishing import follow
 
+# The further lines of the summary, by the names of web's totals. One whose number is 0 is not printed.
+SUMMARY = {
+    "skipped": "duplicates, or imported earlier",
+    "checked": "imported earlier, and checked for repairs",
+    "repaired": "of those, repaired",
+    "moved": "moved to the right thread",
+    "incomplete": "shortened or incomplete, as the lines above and the posts say",
+    "left_out": "left out, as the lines above say",
+    "unreadable": "not readable, as the lines above say",
+}
+
+
+@dataclass(frozen=True)
+class _Steps:
+    layout: Layout
+    work: Path
+    board_id: str
+    progress: Progress
+
+    def convert(self, files: list[Path], *, is_dry_run: bool) -> dict[str, int]:
+        """Write the records and the report into the work directory, and return the totals."""
+        for name in ("article", "comment"):
+            self._manage(name, f"repair_{name}s", f"--list={self.work}/{name}-listing")
+        options = ["--dry-run"] if is_dry_run else []
+        return self._manage("web", "import_archive", *options, str(self.work), self.board_id, *map(str, files))
+
+    def apply(self) -> int:
+        """Give the records to the services, and return how many texts they have repaired."""
+        self._send("article", "import_articles", "article")
+        self._send("comment", "import_comments", "comment")
+        # A text leaves a wrong thread only when it is in the right one, and a post only after its comments.
+        repaired = self._send("comment", "repair_comments", "comment-repairs")
+        repaired += self._send("article", "repair_articles", "article-repairs")
+        self._manage("web", "import_archive", str(self.work), self.board_id)
+        return repaired
+
+    def _send(self, service: str, command: str, file_name: str) -> int:
+        records = self.work / file_name
+        if records.stat().st_size == 0:
+            return 0
+        return int(self._manage(service, command, f"--file={records}")["count"])
+
+    def _manage(self, service: str, *arguments: str) -> dict[str, Any]:
+        return follow(self.layout, SERVICES[service], arguments, progress=self.progress)
+
 
 def run(arguments: argparse.Namespace) -> int:
-    if missing := [path for path in arguments.files if path and not path.exists()]:
-        raise CliError(f"there is no file {missing[0]}; in a container, mount it, or pipe it to the file name -")
+    for path in filter(None, arguments.files):
+        if not path.exists():
+            raise CliError(f"there is no file {path}; in a container, mount it, or pipe it to the file name -")
+        if path.is_dir():
+            raise CliError(f"{path} is a directory; name the mbox or JSON Lines files in it")
     layout, _ = require_running(arguments.data)
-    terminal, began, work = Terminal(), time.monotonic(), layout.data / "import"
+    is_dry_run = getattr(arguments, "dry_run", False)
+    terminal = Terminal()
+    began = time.monotonic()
     try:
-        with closing(Board.of(layout)) as board, terminal.progress() as progress, ExitStack() as cleanup:
-            if arguments.board not in (boards := board.boards()):
-                raise CliError(f"--board: there is no board {arguments.board!r}; there are {', '.join(boards)}")
-            cleanup.callback(lock.take(layout.data / "import.lock").release)
-            work.mkdir(mode=0o700, exist_ok=True)
-            cleanup.callback(shutil.rmtree, work)
-            if None in arguments.files:
-                with (work / "standard input").open("wb") as copy:
-                    shutil.copyfileobj(sys.stdin.buffer, copy)
-            files = [str(path or work / "standard input") for path in arguments.files]
-            command = "import_archive", str(work), boards[arguments.board]
-            read = follow(layout, SERVICES["web"], (*command, *files), progress=progress)["count"]
+        with closing(Board.of(layout)) as board, terminal.progress() as progress, _work_directory(layout) as work:
+            steps = _Steps(layout, work, _board_id(board, arguments.board), progress)
+            totals = steps.convert(_archives(arguments.files, work), is_dry_run=is_dry_run)
             with (work / "problems").open(encoding="utf-8") as problems:
                 for problem in problems:
                     terminal.say(problem.rstrip())
-            posts, comments = (
-                follow(layout, SERVICES[name], (f"import_{name}s", f"--file={work / name}"), progress=progress).get("count", 0)
-                for name in ("article", "comment")
-            )
-            follow(layout, SERVICES["web"], command, progress=progress)
-            terminal.say(f"read {read} messages: {posts} new posts and {comments} new comments; any others are duplicates")
+            if is_dry_run:
+                _summarize(terminal, totals)
+                terminal.say("this was a dry run: nothing was written")
+                return 0
+            totals["repaired"] = steps.apply()
+            _summarize(terminal, totals)
             task = progress.add_task("waiting for the lists and the search", total=None)
             wait_shown(layout, board, None, lambda text: progress.update(task, description=text))
     except lock.Held as error:
@@ -51,3 +102,39 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError(f"the import has stopped: {error}; the same command continues it") from error
     terminal.say(f"imported in {time.monotonic() - began:.0f} s")
     return 0
+
+
+def _board_id(board: Board, slug: str) -> str:
+    boards = board.boards()
+    if slug not in boards:
+        raise CliError(f"--board: there is no board {slug!r}; there are {', '.join(boards)}")
+    return boards[slug]
+
+
+@contextmanager
+def _work_directory(layout: Layout) -> Iterator[Path]:
+    """Yield a private directory, and delete it afterwards. Raises lock.Held while another import uses it."""
+    work = layout.data / "import"
+    held = lock.take(layout.data / "import.lock")
+    try:
+        work.mkdir(mode=0o700, exist_ok=True)
+        yield work
+    finally:
+        shutil.rmtree(work, ignore_errors=True)
+        held.release()
+
+
+def _archives(files: list[Path | None], work: Path) -> list[Path]:
+    """Return the paths of the archives. None stands for standard input, which is copied to a file."""
+    piped = work / "standard input"
+    if None in files:
+        with piped.open("wb") as copy:
+            shutil.copyfileobj(sys.stdin.buffer, copy)
+    return [path or piped for path in files]
+
+
+def _summarize(terminal: Terminal, totals: dict[str, int]) -> None:
+    terminal.say(f"read {totals['count']} messages: {totals['posts']} new posts and {totals['comments']} new comments")
+    for name, meaning in SUMMARY.items():
+        if totals.get(name):
+            terminal.say(f"{meaning}: {totals[name]}")

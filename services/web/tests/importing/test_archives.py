@@ -71,7 +71,7 @@ def test_threads_span_files_and_survive_wrong_order_missing_parents_and_cycles(r
     texts = {comment["id"]: comment["content"] for comment in comments}
     assert [(comment["content"], texts.get(comment.get("parent_id"))) for comment in comments] == [
         *(("b\nFrom here on", None), ("c", "b\nFrom here on"), ("d", None)),
-        *(("Fees\n\ne", None), ("g", None), ("Bus\n\nf", "g")),
+        *(("Fees\n\ne", None), ("g", None), ("[notice] Bus\n\nf", "g")),
     ]
 
 
@@ -103,11 +103,17 @@ def test_json_lines_keep_their_order_and_files_and_every_loss_is_named(run: Impo
     replies = [{"id": 2, "parent": 1, "text": "x" * 5000}, {"id": 3, "parent": 2, "text": "**"}]
     wrong = [{"id": 4, "date": "soon"}, {"id": 5, "date": "2999-01-01"}, {"id": 6, "text": "x" * 10_000}]
     (record,), (long, reply) = run(b"\xef\xbb\xbf" + lines(post, *replies, *wrong) + b"\n[]\n{")
-    minutes, whole = Picture.objects.order_by("-name")
-    assert record["content"] == f"**go**\n\n[minutes.pdf]({minutes.address.path})"
-    assert len(long["content"]) == 4096 and long["content"].endswith(f"x …\n\n[message.txt]({whole.address.path})")
+    song, minutes, whole = Picture.objects.order_by("-name")
+    assert record["content"].split("\n\n") == [
+        "**go**",
+        "(Import note: ../x is not imported: it is outside the archive's directory.)",
+        f"[minutes.pdf]({minutes.address.path})",
+        f"[song.mp3.zip]({song.address.path})",
+    ]
+    assert 4080 < len(long["content"]) <= 4096
+    assert long["content"].endswith(f"x\n\n[…]\n\n(Import note: the text is shortened.)\n\n[message.txt]({whole.address.path})")
     assert int(long["id"]) < int(reply["id"]) and reply["content"] == r"\*\*"
-    expected = "line 4: not", "line 5: not", "line 6: not", "line 7: not", "line 8: not", "'tag'", "../x", "song.mp3", "is cut"
+    expected = "line 4: not", "line 5: not", "line 6: not", "line 7: not", "line 8: not", "'tag'", "song.mp3", "../x", "is cut"
     assert [part for part, problem in zip(expected, run.problems, strict=True) if part not in problem] == []
 
 

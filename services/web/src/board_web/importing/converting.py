@@ -1,137 +1,235 @@
-"""Converts messages into the records of `import_articles` and `import_comments`, and stores their authors and files.
+"""Converts messages into records for the article and comment services, and stores their authors and files.
 
-A reply may precede its parent, so new messages first go into a temporary SQLite table, and leave it by date and parents first.
-A message's `Entry` is committed before its record is used, so a repeated import gives it the same id, which the services skip.
+There are three steps. `add` collects all messages in the spool, because a reply may precede its parent. `_plan` sorts them into
+threads, and commits their entries, so that a repeated import gives them the same ids. `convert` then writes one record at a time.
 """
 
 import json
-import pickle
-import re
-import sqlite3
-from collections import Counter
-from collections.abc import Callable
-from datetime import timedelta
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
 from functools import lru_cache
+from itertools import islice
+from pathlib import Path
 from typing import IO, Any
 
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
-from django.core.files.uploadedfile import TemporaryUploadedFile
-from servicekit.ids import IMPORT_STEP, first_imported_id
-from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.upkeep.importing import StoredText
 
-from board_web.accounts.models import User
+from board_web.importing import authors, fitting, readers, subjects
+from board_web.importing.content import ContentBuilder
+from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
+from board_web.importing.footers import Footers
 from board_web.importing.message import Message, markdown_of, without_addresses
-from board_web.importing.models import NAME_MAX, Author, Entry, digest
-from board_web.pictures.attaching import FILES_MAX, NAME_SHOWN, upload_add
-from board_web.pictures.refusals import NotTaken
+from board_web.importing.models import Entry, digest
+from board_web.importing.repairing import AWAITS_REPAIR, Repairs
+from board_web.importing.report import Report
+from board_web.importing.spool import Placement, Spool, Spooled
+from board_web.importing.threads import Threader
+from board_web.pictures import adding
 
-ANCESTORS_MAX = 100  # Bounds the recursion to parents that are dated after their replies.
-SAME_TOPIC = timedelta(days=90)  # A reply without a known parent joins a thread with its subject that is at most this much older.
-_REPLY = r"\s*(?i:re|aw|sv|antw|답장|회신|回复)\s*(?:\[\d+\])?\s*[:：]"
-_TAG = r"\[[^\[\]]{1,40}\]"
-_PREFIXES = re.compile(rf"(?:{_REPLY}|\s*{_TAG})*")
+BATCH = 25  # Entries in one transaction, for which the pages' writes wait.
+PLACEHOLDER = "…"  # The services refuse an empty title or comment.
+Record = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class RepairFiles:
+    """What a repair reads and writes: the services' listings, and the records for `repair_articles` and `repair_comments`."""
+
+    stored_texts: Iterable[StoredText]
+    posts: IO[str]
+    comments: IO[str]
 
 
 class Converter:
-    def __init__(self, board_id: str, posts: IO[str], comments: IO[str], complain: Callable[[str], object]) -> None:
-        self._board_id, self._posts, self._comments, self.complain = board_id, posts, comments, complain
-        self.waiting, self._tags, self._last_ids = 0, Counter[str](), dict[int, int]()
-        self._is_author = lru_cache(10_000)(lambda address: Author.objects.filter(key=digest(address)).exists())
-        self.spool = sqlite3.connect("")  # A file without a name, which goes with the process.
-        self.spool.executescript("""CREATE TABLE message (key PRIMARY KEY, id, time, data);
-            CREATE INDEX by_id ON message (id); CREATE INDEX by_time ON message (time)""")
+    def __init__(
+        self,
+        board_id: str,
+        posts: IO[str],
+        comments: IO[str],
+        complain: Callable[[str], object],
+        *,
+        repair_files: RepairFiles | None = None,
+        spool_path: Path | None = None,
+        is_dry_run: bool = False,
+    ) -> None:
+        """`posts` and `comments` get the records of new texts, and `complain` the lines of the report."""
+        self.complain = complain
+        self.waiting = 0  # How many messages are yet to be converted.
+        self.spool = Spool(spool_path)
+        self.report = Report(complain, self._hide_addresses)
+        self._board_id = board_id
+        self._posts = posts
+        self._comments = comments
+        self._repair_files = repair_files
+        self._is_dry_run = is_dry_run
+        self._repairs = Repairs(self.spool, board_id, repair_files.stored_texts if repair_files else None)
+        self._threader = Threader(board_id, self.spool, self._repairs, self.report, self._hide_addresses)
+        self._footers = Footers()
+        self._is_known_author = lru_cache(10_000)(authors.is_known)
+        self._checked_readers = {""}
+        self._dry_run_files: dict[tuple[str, str], DryRunFiles] = {}
+        self._placements: Iterator[Placement] | None = None
+        for entry in Entry.objects.order_by("id").iterator():
+            self.spool.save_entry(entry)
 
     def add(self, place: str, message: Message) -> None:
-        """Put a message into the table, and store its author and files, unless an earlier import has finished it."""
-        message.id = digest(self._board_id, message.id or (message.address, message.subject, message.text))
-        key = digest(message.id, message.time.timestamp())
-        if not Entry.objects.filter(key=key, state="done").exists():
-            author_id, files, message.files = self._author(message), message.files, []
-            message.problems += [f"{name} is not imported: there are over {FILES_MAX} files" for name, _ in files[FILES_MAX:]]
-            links = "".join(self._link(message, author_id, *file) for file in files[:FILES_MAX])
-            row = key, message.id, message.time.timestamp(), pickle.dumps((key, place, author_id, links, message))
-            self.waiting += self.spool.execute("INSERT OR IGNORE INTO message VALUES (?, ?, ?, ?)", row).rowcount
-        self._tags.update({"", *re.findall(_TAG, message.subject)})  # The empty tag counts all messages.
+        """Put a message into the spool. Raises CommandError if it is private, and this board has more readers."""
+        if message.readers not in self._checked_readers:
+            readers.require_no_more_readers(self._board_id, message.readers)
+            self._checked_readers.add(message.readers)
+        spooled = self._identify(place, message)
+        if self.spool.message(spooled.key) is not None:
+            self.report.totals.skipped += 1
+            return
+        self._threader.titles.count(subjects.parse(message.subject))
+        if message.is_mail:
+            self._footers.learn(_as_markdown(message), message.address or message.name)
+        entry = self.spool.entry(spooled.key)
+        if entry is not None and self._repairs.is_finished(entry):
+            self.spool.add(spooled, needs_placing=False)
+            self.report.totals.skipped += 1
+        elif authors.is_erased(name=message.name, address=message.address):
+            self.report.leave_out(spooled, "staff have erased its author")
+        else:
+            self.spool.add(spooled, needs_placing=True)
+            self.waiting += 1
 
-    def _author(self, message: Message) -> int:
-        key = digest(message.address or ("name", message.name))
-        if (author_id := Author.objects.filter(key=key).values_list("pk", flat=True).first()) is None:
-            name = without_addresses(message.name, lambda address: address == message.address or " at " in message.name)
-            name = " ".join(name.replace("…@…", "").split()) or f"{message.address[:2]}…"
-            with unit_of_work():
-                author_id = self._free_id(User._base_manager, "id", first_imported_id(message.time))
-                user = User.objects.create(id=author_id, name="-", folded_name=f"#{author_id}", password="!", created_at=now())  # noqa: S106 - unusable
-                Author.objects.create(user=user, key=key, name=name[:NAME_MAX])
-        return author_id
+    def _identify(self, place: str, message: Message) -> Spooled:
+        """A message is known by its id and time. If another one has the same, their words tell them apart."""
+        reference = digest(self._board_id, message.id or (message.address, message.subject, message.text))
+        key = digest(reference, message.time.timestamp())
+        spooled = Spooled(key, reference, place, message, len(message.files))
+        other = self.spool.message(key)
+        if other is not None and _fingerprint(other) != _fingerprint(spooled):
+            return replace(spooled, key=digest(key, _fingerprint(spooled)))
+        return spooled
 
-    def _free_id(self, rows: Any, column: str, first: int) -> int:
-        candidate = self._last_ids.get(first, first)  # An export may give thousands of messages the same time.
-        while rows.filter(**{column: candidate}).exists():
-            candidate += IMPORT_STEP
-        self._last_ids = {first: candidate}
-        return candidate
+    def _plan(self) -> Iterator[Placement]:
+        """Sort the messages into threads, commit their entries, and return their places, with parents before replies."""
+        self._threader.place_all()
+        self.waiting = 0
+        placements = self.spool.placements()
+        while batch := list(islice(placements, BATCH)):
+            self.waiting += len(batch)
+            if not self._is_dry_run:
+                with unit_of_work():
+                    for placement in batch:
+                        placement.entry.save()
+        return self.spool.placements()
 
     def convert(self, message_id: str | None = None, depth: int = 0) -> None:
-        """Take the oldest message, or any with this id, out of the table, and write its record. Call it in a transaction."""
-        query = f"SELECT rowid, data FROM message {'WHERE id = :id' if message_id else 'ORDER BY time, rowid'} LIMIT 1"  # noqa: S608 - constants
-        if not (row := self.spool.execute(query, {"id": message_id}).fetchone()):
+        """Write the next message's record, or with an `Entry.reference` all records up to that one. `depth` has no effect."""
+        if self._placements is None:
+            self._placements = self._plan()
+        for placement in self._placements:
+            self.waiting -= 1
+            self._convert(placement)
+            if message_id in (None, placement.entry.reference):
+                return
+
+    def _convert(self, placement: Placement) -> None:
+        spooled = self.spool.message(placement.entry.key)
+        assert spooled is not None
+        message = spooled.message
+        if self._is_dry_run:
+            self._texts(placement, spooled, self._dry_run_files_of(message))
+            self._count(placement.entry)
             return
-        self.waiting -= self.spool.execute("DELETE FROM message WHERE rowid = ?", row[:1]).rowcount
-        key, place, author_id, links, message = pickle.loads(row[1])
-        references = [digest(self._board_id, reference) for reference in message.references]
-        for reference in references if depth < ANCESTORS_MAX else ():
-            self.convert(reference, depth + 1)
-        subject = " ".join(without_addresses(message.subject, self._is_author).split())
-        bare = _PREFIXES.sub("", subject, count=1).strip()
-        topic, first_id = digest(self._board_id, "".join(bare.casefold().split())), first_imported_id(message.time)
-        ancestors = Entry.objects.filter(reference__in=references).order_by("-id")
-        thread = parent = min(ancestors, key=lambda entry: references.index(entry.reference), default=None)
-        if parent is None and bare and (references or re.search(_REPLY, subject.removesuffix(bare))):
-            recent = first_imported_id(message.time - SAME_TOPIC), first_id
-            thread = Entry.objects.filter(topic=topic, text_id__range=recent).order_by("text_id").last()
-        if (entry := Entry.objects.filter(key=key).first()) is None:
-            text_id = self._free_id(Entry.objects, "text_id", first_id)
-            entry = Entry(None, key, message.id, topic, text_id, thread.article_id if thread else text_id)
-        entry.state = "sending"
-        entry.save()
-        record = {"id": str(entry.text_id), "writer_id": str(author_id), "created_at": message.time.isoformat()}
-        if is_post := entry.text_id == entry.article_id:
-            # The list's own tag is the one that nearly all subjects have.
-            tags = [tag for tag in re.findall(_TAG, subject.removesuffix(bare)) if self._tags[tag] < max(2, 0.8 * self._tags[""])]
-            title = " ".join([*tags, bare]).strip() or "…"
-            record |= {"board_id": self._board_id, "title": title[:TITLE_MAX]}
-            heading = title if len(title) > TITLE_MAX else ""
+        author = authors.author_for(name=message.name, address=message.address, time=message.time)
+        if author is None:
+            self.report.leave_out(spooled, "staff have erased its author")
+            return
+        record = {"id": str(placement.entry.text_id), "writer_id": str(author.pk), "created_at": message.time.isoformat()}
+        stored = self.spool.stored(placement.entry.text_id)
+        if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
+            record["writer_id"] = str(stored.writer_id)
+        self._write(placement, record | self._texts(placement, spooled, AuthorFiles(author)))
+        self._count(placement.entry)
+
+    def _dry_run_files_of(self, message: Message) -> DryRunFiles:
+        sender = (message.name, message.address)
+        if sender not in self._dry_run_files:
+            author = authors.find(name=message.name, address=message.address)
+            self._dry_run_files[sender] = DryRunFiles(adding.used_bytes(author.user) if author else 0)
+        return self._dry_run_files[sender]
+
+    def _texts(self, placement: Placement, spooled: Spooled, store: FileStore) -> Record:
+        """Return the content, and a post's title. This stores the message's files, and reports what is missing."""
+        message = spooled.message
+        is_post = placement.entry.text_id == placement.entry.article_id
+        heading = "" if is_post and len(placement.title) <= TITLE_MAX else placement.title
+        hide_addresses = str if message.is_verbatim else self._hide_addresses
+        markdown = _as_markdown(message)
+        if message.is_mail:
+            markdown = fitting.mark_quoted_mail(self._footers.remove(markdown))
+
+        builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
+        content = builder.build(hide_addresses(markdown), self.spool.files(spooled.key), heading)
+        for remark in dict.fromkeys(builder.remarks + builder.losses):
+            self.report.note(spooled, remark)
+        if builder.losses:
+            self.report.totals.incomplete += 1
+        if builder.is_over_quota:
+            self._await_repair(spooled)
+
+        if not content and not (is_post and message.is_verbatim):
+            content = PLACEHOLDER
+        if is_post:
+            return {"title": placement.title[:TITLE_MAX].strip() or PLACEHOLDER, "content": content}
+        return {"content": content}
+
+    def _await_repair(self, spooled: Spooled) -> None:
+        self.report.note(spooled, "to add its files, repeat the import with a higher BOARD_PICTURE_QUOTA_MB")
+        if not self._is_dry_run:
+            with unit_of_work():
+                Entry.objects.filter(key=spooled.key).update(importer_version=AWAITS_REPAIR)
+
+    def _write(self, placement: Placement, record: Record) -> None:
+        entry = placement.entry
+        stored = self.spool.stored(entry.text_id)
+        if stored is not None:
+            self._write_repair(stored, record)
+        elif entry.text_id == entry.article_id:
+            print(json.dumps(record | {"board_id": self._board_id}), file=self._posts)
         else:
             record["article_id"] = str(entry.article_id)
-            if parent and parent.text_id != entry.article_id == parent.article_id:
-                record["parent_id"] = str(parent.text_id)
-            heading = bare if thread and thread.topic != topic else ""  # A comment has no title, but this reply changes it.
-        record["content"] = self._content(message, author_id, heading, links, CONTENT_MAX if is_post else COMMENT_MAX)
-        (self._posts if is_post else self._comments).write(f"{json.dumps(record)}\n")
-        for problem in message.problems:
-            self.complain(f"{place} ({subject[:NAME_SHOWN]}): {without_addresses(problem, self._is_author)}")
+            if placement.parent_id is not None:
+                record["parent_id"] = str(placement.parent_id)
+            print(json.dumps(record), file=self._comments)
+        misplaced = self.spool.stored(entry.replaced_id)
+        if misplaced is not None:
+            self._write_repair(misplaced, {"id": str(misplaced.id), "remove": True})
 
-    def _content(self, message: Message, author_id: int, heading: str, links: str, limit: int) -> str:
-        """Return the text with its files' links. A text that is too long is cut, and attached in full."""
-        text = f"{heading}\n\n{without_addresses(message.text, self._is_author)}".strip("\n")
-        if "�" in text:
-            message.problems.append("some characters could not be decoded")
-        content = text if message.is_markdown else markdown_of(text[: limit + 1])
-        if max(len(text), len(content)) + len(links) > limit:
-            message.problems.append(f"the text is cut at {limit:,} characters, and attached in full")
-            links = f" …{self._link(message, author_id, 'message.txt', text.encode())}{links}"
-        return (content[: limit - len(links)] + links).strip("\n") if (content + links).strip() else "…"
+    def _write_repair(self, text: StoredText, record: Record) -> None:
+        assert self._repair_files is not None, "the stored texts come from there"
+        is_post = text.above_id is None
+        print(json.dumps(record), file=self._repair_files.posts if is_post else self._repair_files.comments)
 
-    def _link(self, message: Message, author_id: int, name: str, data: bytes) -> str:
-        extension = "".join(name.rpartition(".")[1:])  # It may be taken for the end of an address.
-        name = without_addresses(name, self._is_author).removesuffix(extension) + extension
-        with TemporaryUploadedFile("file", None, len(data), None) as upload:
-            upload.write(data)
-            try:
-                stored = upload_add(User(id=author_id), upload, key="import", name=name)
-            except NotTaken as refusal:
-                if refusal.answer[0] >= 500:  # The storage fails, so a later attempt can import the file.
-                    raise OSError(refusal.problem) from refusal
-                message.problems.append(f"{name} is not imported: {refusal.problem}")
-                return ""
-        return f"\n\n{stored.address.markdown(name[-NAME_SHOWN:])}"
+    def _count(self, entry: Entry) -> None:
+        totals = self.report.totals
+        if self.spool.stored(entry.text_id) is not None:
+            totals.checked += 1
+        elif entry.replaced_id is not None:
+            totals.moved += 1
+        elif entry.text_id == entry.article_id:
+            totals.posts += 1
+        else:
+            totals.comments += 1
+
+    def _hide_addresses(self, text: str) -> str:
+        return without_addresses(text, self._is_author)
+
+    def _is_author(self, address: str) -> bool:
+        return self.spool.has_address(address) or self._is_known_author(address)
+
+
+def _as_markdown(message: Message) -> str:
+    return message.text if message.is_markdown else markdown_of(message.text)
+
+
+def _fingerprint(spooled: Spooled) -> str:
+    message = spooled.message
+    words = subjects.folded(message.subject + message.text)
+    return digest(words, message.name, message.references[:1], spooled.file_count)

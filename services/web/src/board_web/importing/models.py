@@ -42,4 +42,4 @@ class Entry(models.Model):
     article_id = models.BigIntegerField()
     state = models.CharField(max_length=12)  # "sending" in the latest import, "interrupted" in an earlier one, or "done".
     importer_version = models.SmallIntegerField(db_default=1)  # An import repairs the texts that an earlier version made.
-    replaced_id = models.BigIntegerField(null=True)  # The same message in a wrong thread, which a repair has yet to remove.
+    replaced_id = models.BigIntegerField(null=True)  # The id that its text had in a wrong thread, before a repair moved it.

@@ -1,25 +1,27 @@
-"""`manage.py import_archive`: web's two steps of `./board import`. It prints its progress as JSON lines."""
+"""`manage.py import_archive`: web's two steps of `./board import`. It prints its progress and then its totals as JSON lines."""
 
 import json
 from contextlib import ExitStack
+from dataclasses import asdict
+from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from django.core.management.base import BaseCommand, CommandParser
-from django.db.models import F
 from django.utils import translation
 from servicekit.management.progress import ProgressLines
-from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.upkeep.importing import read_listing
 
 from board_web.importing import archives, claims
-from board_web.importing.converting import Converter
-from board_web.importing.models import Author, Entry
-from board_web.mail.models import Subscription
-from board_web.pictures.models import Picture
+from board_web.importing.converting import Converter, RepairFiles
+from board_web.importing.models import Entry
 from board_web.site.current import current
 
-BATCH = 25  # Messages in one transaction, for which the pages' writes wait.
+# The files in the directory WORK. Earlier imports are repaired only if the services have written their listings there.
 OUTPUTS = "article", "comment", "problems"
+LISTINGS = "article-listing", "comment-listing"
+REPAIRS = "article-repairs", "comment-repairs"
 
 
 class Command(BaseCommand):
@@ -29,35 +31,73 @@ class Command(BaseCommand):
         parser.add_argument("work", type=Path)
         parser.add_argument("board_id")
         parser.add_argument("files", type=Path, nargs="*")
+        parser.add_argument("--dry-run", action="store_true", help="write only the report")
 
     @translation.override("en")
-    def handle(self, work: Path, board_id: str, files: list[Path], **options: Any) -> None:
+    def handle(self, work: Path, board_id: str, files: list[Path], *, dry_run: bool = False, **options: Any) -> None:
+        if not files:
+            if not dry_run:
+                _finish()
+            return
         current.load()  # Dates without an offset are in the stored time zone.
-        with unit_of_work():
-            Entry.objects.filter(state="sending").update(state="interrupted" if files else "done")
-            if not files:
-                Picture.objects.filter(owner__author__isnull=False, seen_at=None).update(seen_at=now())
-                Author.objects.exclude(member_id=None).update(due_at=now())
-                for subscription in Subscription.objects.filter(confirmed_email=F("user__email")).order_by("since"):
-                    claims.claim(subscription.user)
-                return
-        show, size, done, count = ProgressLines(self.stdout, is_wanted=True), sum(path.stat().st_size for path in files), 0, 0
+        if not dry_run:
+            with unit_of_work():
+                Entry.objects.filter(state="sending").update(state="interrupted")
+        show = ProgressLines(self.stdout, is_wanted=True)
         with ExitStack() as stack:
-            posts, comments, problems = (stack.enter_context((work / name).open("w", encoding="utf-8")) for name in OUTPUTS)
-            converter = Converter(
-                board_id, posts, comments, lambda text: print(*filter(str.isprintable, text), sep="", file=problems)
-            )
-            stack.callback(converter.spool.close)
-            for path in files:
-                with path.open("rb") as file:
-                    for place, message in archives.read(path, file, converter.complain):
-                        converter.add(place, message)
-                        count += 1
-                        show(done + file.tell(), 2 * size)  # Reading is the first half of the bar.
-                done += path.stat().st_size
+            converter = _open_converter(stack, work, board_id, is_dry_run=dry_run)
+            count, unreadable = _read(files, converter, show)
             while converter.waiting:
-                with unit_of_work():
-                    for _ in range(BATCH):
-                        converter.convert()
+                converter.convert()
                 show(2 * count - converter.waiting, 2 * count)
-        self.stdout.write(json.dumps({"count": count}))
+        self.stdout.write(json.dumps({"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}))
+
+
+def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: bool) -> Converter:
+    def create(name: str) -> IO[str]:
+        return stack.enter_context((work / name).open("w", encoding="utf-8"))
+
+    posts, comments, problems = map(create, OUTPUTS)
+
+    def complain(problem: str) -> None:
+        print("".join(filter(str.isprintable, problem)), file=problems)  # A subject could have a terminal's escape sequences.
+
+    repair_files = None
+    listings = [work / name for name in LISTINGS]
+    if all(path.exists() for path in listings):
+        stored_texts = chain.from_iterable(map(read_listing, listings))
+        repair_files = RepairFiles(stored_texts, *map(create, REPAIRS))
+    converter = Converter(
+        board_id, posts, comments, complain, repair_files=repair_files, spool_path=work / "spool", is_dry_run=is_dry_run
+    )
+    stack.callback(converter.spool.close)
+    return converter
+
+
+def _read(files: list[Path], converter: Converter, show: ProgressLines) -> tuple[int, int]:
+    """Give the files' messages to the converter. Returns their number, and the number of parts that could not be read."""
+    total_bytes = sum(path.stat().st_size for path in files)
+    done_bytes = 0
+    count = 0
+    unreadable = 0
+
+    def complain(problem: str) -> None:
+        nonlocal unreadable
+        unreadable += 1
+        converter.complain(problem)
+
+    for path in files:
+        with path.open("rb") as file:
+            for place, message in archives.read(path, file, complain):
+                converter.add(place, message)
+                count += 1
+                show(done_bytes + file.tell(), 2 * total_bytes)  # Reading is the first half of the bar.
+        done_bytes += path.stat().st_size
+    return count, unreadable
+
+
+def _finish() -> None:
+    """Note that the services have the texts, and give those of members to them."""
+    with unit_of_work():
+        Entry.objects.filter(state="sending").update(state="done")
+        claims.finish_import()

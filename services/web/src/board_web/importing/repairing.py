@@ -1,0 +1,82 @@
+"""Decides what a repeated import may change in the texts of an earlier one. What members and staff have done comes first.
+
+A text is repaired in place, so it keeps its id, likes and answers. One in a wrong thread can only be removed and added again,
+so it moves only if nobody has touched it or its replies. The services check their part of these rules again when they write.
+"""
+
+from collections.abc import Iterable
+
+from servicekit.upkeep.importing import StoredText
+
+from board_web.importing.content import FULL_TEXT_NAME
+from board_web.importing.models import Entry
+from board_web.importing.spool import Spool, Spooled
+from board_web.pictures import uses
+
+IMPORTER_VERSION = 2  # Raise it when a repeated import should convert finished messages again. Release 1.0.0 has version 1.
+AWAITS_REPAIR = 0  # Stands in for the version while a text lacks a file only because its author's quota is full.
+
+
+class Repairs:
+    def __init__(self, spool: Spool, board_id: str, stored_texts: Iterable[StoredText] | None) -> None:
+        """`stored_texts` are the services' listings of imported threads. Without them, nothing is repaired."""
+        self._spool = spool
+        self._board_id = int(board_id)
+        self._has_listings = stored_texts is not None
+        spool.add_stored(stored_texts or ())
+
+    def is_finished(self, entry: Entry) -> bool:
+        """Return whether the entry's message needs no converting."""
+        is_outdated = self._has_listings and entry.importer_version < IMPORTER_VERSION
+        return entry.state == "done" and not is_outdated
+
+    def is_deleted(self, entry: Entry) -> bool:
+        """Return whether the entry's text is known to have been deleted from the board."""
+        text = self._spool.stored(entry.text_id) or self._spool.stored(entry.replaced_id)
+        if text is not None:
+            return text.is_deleted
+        has_arrived = entry.state == "done" or entry.replaced_id is not None
+        return self._has_listings and has_arrived
+
+    def is_thread_deleted(self, article_id: int) -> bool:
+        post = self._spool.entry_of_text(article_id)
+        return post is not None and self.is_deleted(post)
+
+    def reason_to_keep(self, text: StoredText, spooled: Spooled) -> str:
+        """Return why the message must not replace this text, or nothing if it may."""
+        if text.is_edited:
+            return "it has been edited on the board"
+        file_count = len(uses.ids_in(text.content))
+        if f"[{FULL_TEXT_NAME}](" in text.content:
+            file_count -= 1
+        if file_count > spooled.file_count + len(uses.ids_in(spooled.message.text)):
+            return "it has files that this archive lacks"
+        return ""
+
+    def may_move(self, entry: Entry, article_id: int | None) -> bool:
+        """Return whether the entry's text may move into this post's thread, or with None become a post."""
+        text = self._spool.stored(entry.text_id)
+        if text is None or entry.replaced_id is not None:
+            return False
+        if article_id is not None and self.is_thread_deleted(article_id):
+            return False
+        # A thread that staff have hidden or moved has other readers.
+        if self._is_moderated(entry.article_id) or self._is_moderated(article_id):
+            return False
+        return self._can_be_imported_anew(text)
+
+    def _is_moderated(self, article_id: int | None) -> bool:
+        post = self._spool.stored(article_id)
+        return post is not None and (post.is_moderated or post.board_id != self._board_id)
+
+    def _can_be_imported_anew(self, text: StoredText) -> bool:
+        """Return whether this archive has all there is of a text and of the replies below it."""
+        if text.is_liked or text.is_moderated or text.is_deleted:
+            return False
+        entry = self._spool.entry_of_text(text.id)
+        if entry is None or self.is_finished(entry):  # A member's answer has no entry.
+            return False
+        spooled = self._spool.message(entry.key)
+        if spooled is None or self.reason_to_keep(text, spooled):
+            return False
+        return all(map(self._can_be_imported_anew, self._spool.stored_replies(text.id)))

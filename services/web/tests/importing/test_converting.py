@@ -1,0 +1,252 @@
+"""What `manage.py import_archive` keeps and reports, what a dry run does, and how a repeated import repairs an earlier one."""
+
+import io
+import json
+import zipfile
+from dataclasses import asdict, replace
+
+import pytest
+from board_web.importing.models import Author, Entry
+from board_web.pictures.models import Picture
+from board_web.ui import people
+from django.core.files.storage import default_storage
+from django.core.management import call_command
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from PIL import Image
+from servicekit.upkeep.importing import StoredText
+
+
+class Board:
+    """Runs web's steps of an import, and keeps the texts in place of the article and comment services."""
+
+    def __init__(self, work):
+        self.work = work
+        self.texts = {}
+        self.titles = {}
+
+    def convert(self, archive, *options):
+        (self.work / "archive").write_text(archive, "utf-8")
+        (self.work / "article-listing").write_text("".join(f"{json.dumps(asdict(text))}\n" for text in self.texts.values()))
+        (self.work / "comment-listing").touch()
+        output = io.StringIO()
+        call_command("import_archive", *options, self.work, "1", self.work / "archive", stdout=output)
+        self.report = (self.work / "problems").read_text("utf-8")
+        return {name: count for name, count in json.loads(output.getvalue().splitlines()[-1]).items() if count}
+
+    def add_records(self):
+        for record in self.records("article", "comment"):
+            text_id = int(record["id"])
+            assert text_id not in self.titles, "the services would skip an id that has been used"
+            above_id = int(record.get("parent_id") or record.get("article_id", 0)) or None
+            self.texts[text_id] = StoredText(text_id, int(record["writer_id"]), record["content"], above_id, board_id=1)
+            self.titles[text_id] = record.get("title")
+
+    def run(self, archive):
+        totals = self.convert(archive)
+        self.add_records()
+        for record in self.records("comment-repairs", "article-repairs"):
+            text = self.texts.pop(int(record["id"]))
+            if not record.get("remove"):
+                self.texts[text.id] = replace(text, content=record["content"], writer_id=int(record["writer_id"]))
+        call_command("import_archive", self.work, "1")
+        return totals
+
+    def run_as_first_version(self, archive):
+        self.run(archive)
+        Entry.objects.update(importer_version=1)
+
+    def records(self, *names):
+        return [json.loads(line) for name in names for line in (self.work / name).read_text().splitlines()]
+
+    def text(self, content):
+        (text,) = [text for text in self.texts.values() if content in text.content]
+        return text
+
+    def change(self, content, /, **fields):
+        text = self.text(content)
+        self.texts[text.id] = replace(text, **fields)
+
+    def tree(self, above_id=None):
+        replies = [text for text in self.texts.values() if text.above_id == above_id]
+        assert len({text.content for text in replies}) == len(replies), "a text is there twice"
+        return {text.content: self.tree(text.id) for text in replies}
+
+
+@pytest.fixture
+def board(database, settings, tmp_path):
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    return Board(tmp_path)
+
+
+def mail(day, subject, text, parent=None, sender="Kim <kim@example.org>", has_id=True):
+    headers = [f"From kim  Tue Jul {day:2} 11:29:44 2012", f"From: {sender}", f"Subject: {subject}"]
+    headers += [f"Message-ID: <{day}@example.org>"] * has_id + [f"In-Reply-To: <{parent}@example.org>"] * bool(parent)
+    return "\n".join([*headers, "", text, "", ""])
+
+
+def line(**fields):
+    return json.dumps({"date": "2020-01-02T03:04:05Z", "author": "Kim", **fields}) + "\n"
+
+
+def stored_bytes(name):
+    picture = Picture.objects.get(name=name)
+    with default_storage.open(picture.file_name(picture.address.path)) as file:
+        return file.read()
+
+
+@pytest.mark.parametrize("prefix", ["[RE]", "R:", "Odp:", "答复：", "Re[2]: AW:", "RE :"])
+def test_reply_without_headers_joins_the_thread_of_its_subject(board, prefix):
+    board.run(mail(1, "Hike", "question") + mail(2, f"{prefix} Hike", "answer"))
+    assert board.tree() == {"question": {"answer": {}}}
+
+
+def test_subjects_lose_no_word(board):
+    board.run(mail(1, "R: a course", "question") + mail(2, "Re: [cancelled] R: a course", "sorry", parent=1))
+    assert board.titles[board.text("question").id] == "R: a course"
+    assert board.tree() == {"question": {"[cancelled] a course\n\nsorry": {}}}
+
+
+@pytest.mark.parametrize("date", ["2020-01-02T03:04:05Z", "2020-01-03T00:00:00Z"])
+def test_repeated_id_is_named_and_loses_nothing(board, date):
+    posts = line(id=1, text="first") + line(id=2, text="second")
+    archive = posts + line(id=2, parent=1, text="comment", date=date) + line(id=3, parent=2, text="reply", date=date)
+    board.run(archive)
+    assert board.tree() == {"first": {"comment": {}}, "second": {"reply": {}}}
+    assert board.report.startswith("archive, line 3 (): the id '2' is repeated")
+    assert board.run(archive) == {"count": 4, "skipped": 4}
+
+
+def test_unknown_parent_is_named_and_joins_no_thread(board):
+    board.run(line(id=1, parent=0, title="Weekly walk", text="May") + line(id=2, parent=0, title="Weekly walk", text="June"))
+    assert board.tree() == {"May": {}, "June": {}}
+    assert board.report.count("its parent '0' is unknown, so it becomes a post") == 2
+
+
+def test_reply_to_a_deleted_thread_is_named(board):
+    board.run(mail(1, "Hike", "question"))
+    board.texts.clear()
+    assert board.run(mail(2, "Re: Hike", "answer", parent=1)) == {"count": 1, "left_out": 1}
+    assert "its thread has been deleted" in board.report
+
+
+@pytest.mark.parametrize(("answer", "note"), [("I have booked it", "quotations are shortened"), ("예약했어요", "인용문을 줄였")])
+def test_own_words_outlast_a_long_quotation(board, answer, note):
+    text = "> and so on, for many lines, about the hut that we might book for May\n" * 65 + f"\n{answer}"
+    totals = board.run(mail(1, "Hut", "question") + mail(2, "Re: Hut", text, parent=1))
+    content = board.text(answer).content
+    assert len(content) <= 4096 and note in content and "[message.txt](/files/" in content
+    assert stored_bytes("message.txt").decode().strip() == text
+    assert totals["incomplete"] == 1 and "its quotations are shortened" in board.report
+
+
+def test_files_of_any_kind_and_number_are_kept(board):
+    names = ["agm.ics", *(f"{number}.txt" for number in range(21))]
+    for name in names:
+        (board.work / name).write_text(name)
+    board.run(line(id=1, text="See [the date](agm.ics).", markdown=True, files=names))
+    assert board.text("See [the date](/files/").content.count("/files/") == 21
+    assert zipfile.ZipFile(io.BytesIO(stored_bytes("agm.ics.zip"))).read("agm.ics") == b"agm.ics"
+    assert zipfile.ZipFile(io.BytesIO(stored_bytes("more-files.zip"))).namelist() == ["1 19.txt", "2 20.txt"]
+
+
+def test_file_whose_link_is_cut_off_is_linked_below_the_text(board):
+    (board.work / "map.pdf").write_text("map")
+    board.run(line(id=1) + line(id=2, parent=1, text="word " * 900 + "[here](map.pdf)", markdown=True, files=["map.pdf"]))
+    assert len(board.text("[map.pdf](/files/").content) <= 4096
+
+
+def test_file_beyond_the_quota_is_named_and_comes_with_the_next_import(board, settings):
+    (board.work / "map.pdf").write_text("map")
+    archive = line(id=1, text="Hike", files=["map.pdf"])
+    settings.PICTURE_QUOTA_MB = 0
+    board.run(archive)
+    assert "map.pdf is not imported" in board.text("Hike").content and "BOARD_PICTURE_QUOTA_MB" in board.report
+    settings.PICTURE_QUOTA_MB = 1
+    board.run(archive)
+    assert board.tree() == {f"Hike\n\n[map.pdf]({Picture.objects.get().address.path})": {}}
+
+
+@pytest.mark.full
+def test_dry_run_gives_the_same_report_and_writes_nothing(board, settings):
+    settings.PICTURE_QUOTA_MB = 1
+    Image.new("RGB", (8, 8)).save(board.work / "map.png")
+    files = {"agm.ics": b"May", "empty.txt": b"", "a.pdf": b"a" * 600_000, "b.pdf": b"b" * 600_000, "torn.jpg": b"\xff\xd8\xff"}
+    for name, data in files.items():
+        (board.work / name).write_bytes(data)
+    archive = line(id=1, files=["map.png", *files]) + line(id=2, parent=1, text="word " * 900) + line(id=3, parent=9) + "{\n"
+    with CaptureQueriesContext(connection) as queries:
+        totals = board.convert(archive, "--dry-run")
+    report = board.report
+    assert {query["sql"].split()[0] for query in queries} <= {"SELECT", "DECLARE"}
+    assert not Author.objects.exists() and not settings.MEDIA_ROOT.exists() and not board.records("article", "comment")
+    assert totals == {"count": 3, "posts": 2, "comments": 1, "incomplete": 2, "unreadable": 1}
+    assert (board.run(archive), board.report) == (totals, report)
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+def test_repair_corrects_text_and_author_in_place_once(board, has_id):
+    board.run_as_first_version(mail(1, "Hike", "Bring:", sender="Gil Old <club@example.org>", has_id=has_id))
+    board.change("Bring:", is_liked=True)
+    (text_id,) = board.texts
+    archive = mail(1, "Hike", "Bring: tents", sender="Hal New <club@example.org>", has_id=has_id)
+    assert board.run(archive) == {"count": 1, "checked": 1}
+    records = board.records("article-repairs")
+    people.add_names(records)
+    assert [(int(item["id"]), item["content"], item["writer"]) for item in records] == [(text_id, "Bring: tents", "Hal New")]
+    assert board.run(archive) == {"count": 1, "skipped": 1}
+
+
+def test_repair_keeps_edits_deletions_and_files_that_the_archive_lacks(board):
+    (board.work / "map.pdf").write_text("map")
+    board.run_as_first_version(line(id=1, text="edited") + line(id=2, text="deleted") + line(id=3, files=["map.pdf"]))
+    board.change("edited", is_edited=True)
+    del board.texts[board.text("deleted").id]
+    before = board.tree()
+    assert board.run("".join(line(id=number, author="Lee", text="new") for number in (1, 2, 3))) == {"count": 3, "skipped": 3}
+    assert board.tree() == before and Author.objects.get().name == "Kim"
+    assert "it has been edited" in board.report and "it has files that this archive lacks" in board.report
+
+
+def split_thread(prefix):
+    return mail(1, "Hike", "question") + mail(2, f"{prefix} Hike", "answer") + mail(3, f"Re: {prefix} Hike", "thanks", parent=2)
+
+
+@pytest.mark.parametrize("steps_before_interruption", [0, 1, 2])
+def test_repair_joins_a_split_thread(board, steps_before_interruption):
+    board.run_as_first_version(split_thread("Unknown:"))
+    assert board.tree() == {"question": {}, "answer": {"thanks": {}}}
+    for step in [lambda: board.convert(split_thread("Odp:")), board.add_records][:steps_before_interruption]:
+        step()
+    board.run(split_thread("Odp:"))
+    board.run(mail(2, "Bus", "same time", has_id=False))
+    assert board.tree() == {"question": {"answer": {"thanks": {}}}, "same time": {}}
+
+
+@pytest.mark.parametrize(
+    ("content", "change"),
+    [
+        ("answer", {"is_liked": True}),
+        ("answer", {"board_id": 2}),
+        ("question", {"is_moderated": True}),
+        ("thanks", {"is_edited": True}),
+        ("thanks", {"is_moderated": True}),
+        ("thanks", None),
+    ],
+)
+def test_thread_that_people_have_touched_does_not_move(board, content, change):
+    board.run_as_first_version(split_thread("Unknown:"))
+    if change:
+        board.change(content, **change)
+    else:
+        board.texts[5] = StoredText(5, 7, "by a member", above_id=board.text(content).id)
+    before = dict(board.texts)
+    board.run(split_thread("Odp:"))
+    assert board.texts == before and "it stays in a wrong thread" in board.report
+
+
+def test_repair_makes_a_post_of_a_wrong_comment(board):
+    first = line(id=1, title="Weekly walk", text="May")
+    board.run_as_first_version(first + line(id=2, parent=1, title="Weekly walk", text="June"))
+    assert board.run(first + line(id=2, parent=0, title="Weekly walk", text="June")) == {"count": 2, "checked": 1, "moved": 1}
+    assert board.tree() == {"May": {}, "June": {}}
