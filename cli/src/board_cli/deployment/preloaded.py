@@ -16,7 +16,7 @@ MODULES = (
     "django.contrib.auth",
     "django.core.management.commands.migrate",
     "django.core.wsgi",
-    "django.db.backends.sqlite3.base",
+    "servicekit.db.sqlite.base",
     "django.db.models.sql.compiler",
     "django.middleware.common",
     "django.test",  # for drf-spectacular

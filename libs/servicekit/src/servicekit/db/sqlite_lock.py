@@ -1,7 +1,8 @@
 """A write lock for an SQLite database, for which writers queue across threads and processes.
 
 SQLite's own waiting writers retry after pauses, in no order, so at 50 writes a second some wait for seconds. Here they queue in
-the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own lock still applies.
+the kernel, for WAIT_SECONDS at most. The queue is only for fairness: SQLite's own lock still applies to a writer that skips it,
+and `servicekit.db.sqlite.checkpoints` does not rely on it.
 """
 
 import math

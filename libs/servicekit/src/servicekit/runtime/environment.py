@@ -191,7 +191,7 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
     if parts.query:
         refuse(name, value, "a path without a query; in a path, ? is written %3F")
     return {
-        "ENGINE": "django.db.backends.sqlite3",
+        "ENGINE": "servicekit.db.sqlite",
         "NAME": path,
         "CONN_MAX_AGE": CONNECTION_AGE_SECONDS,
         "OPTIONS": {

@@ -18,13 +18,12 @@ from pathlib import Path
 
 from tinykraft_wire.macos import full_fsync
 
+from servicekit.db.sqlite import checkpoints
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing import holders
 from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErased, wait_until
 
 BATCH_PAGES = 1000
-# SQLite's busy timeout. It is short, because writers are blocked while a checkpoint waits for readers.
-BUSY_SECONDS = 0.1
 HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}  # The first byte of a b-tree page -> the size of its header.
 # Overflow and freelist pages begin with a page number. Below this limit its first byte is 0 or 1, unlike that of a b-tree page.
 PAGES_MAX = 1 << 25
@@ -33,8 +32,7 @@ PAGES_MAX = 1 << 25
 def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
     """Zero the unused bytes of all pages, calling `progress` with page counts. Raises NotErased if it cannot finish."""
     descriptor = _descriptor(path, path.stat().st_ino)
-    with closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
-        database.execute("PRAGMA fullfsync=ON")  # On macOS, a checkpoint is not durable without it.
+    with closing(checkpoints.connect(path)) as database:
         # With auto_vacuum there are pointer maps, which look like b-tree pages and would be damaged.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
             raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
@@ -66,11 +64,10 @@ def _pragma(database: sqlite3.Connection, name: str) -> str:
 def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, first: int) -> bool:
     """Scrub up to BATCH_PAGES pages from the page `first` on. Return False if a reader or a writer prevents it."""
     try:
-        _pragma(database, "wal_checkpoint(PASSIVE)")  # copies most of the WAL first, without blocking anybody
         with write_lock(), database:
-            _pragma(database, "wal_checkpoint(TRUNCATE)")
+            checkpoints.checkpoint(database, path, "TRUNCATE")
             database.execute("BEGIN IMMEDIATE")
-            if path.with_name(f"{path.name}-wal").stat().st_size:  # the checkpoint has not emptied the log
+            if checkpoints.wal_of(path).stat().st_size:  # the checkpoint has not emptied the log
                 return False
             size, count = int(_pragma(database, "page_size")), int(_pragma(database, "page_count"))
             if count >= PAGES_MAX:
@@ -79,7 +76,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
                 _zero_gap(descriptor, number * size, size)
             full_fsync(descriptor)
             # This commit changes nothing, but makes other connections drop their cached pages, which still have the old bytes.
-            database.execute(f"PRAGMA user_version = {_pragma(database, 'user_version')}")
+            checkpoints.rewrite_first_page(database)
     except sqlite3.OperationalError as error:
         if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:  # the low byte is the primary result code
             raise
