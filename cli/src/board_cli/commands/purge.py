@@ -25,6 +25,7 @@ from board_cli.services import TOPICS
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep.purging import cluster, reading
 from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
+from board_cli.upkeep.republishing import sharing_lock
 
 WATCH_SECONDS = 5.0
 
@@ -78,7 +79,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.
         problem = history.problem or "it was interrupted"
         record.note(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
-        with working("purging"):
+        with working("purging"), sharing_lock(purge_lock):
             _attempt(layout, record, terminal, is_job=is_job)
     except (CliError, KafkaException, OSError) as error:
         problem = _explain(error)

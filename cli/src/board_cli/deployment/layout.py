@@ -287,7 +287,6 @@ class Layout:
             # Later commands must use the running board's URL, whatever their own environment has.
             "BOARD_PUBLIC_URL": self.public_url,
             KAFKA_CONFIG: self.client_file(service.name),
-            "BOARD_COMMANDS_TOKEN_FILE": str(self.control_token_file),  # With it, a purge runs its steps in the workers.
         }
         if self.secure:
             settings["VALKEY_PASSWORD_FILE"] = str(self.secrets.of(service.name) / VALKEY_PASSWORD_FILE)

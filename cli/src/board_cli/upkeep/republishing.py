@@ -10,15 +10,14 @@ import select
 import subprocess
 import tempfile
 from collections.abc import Callable, Generator, Iterator
-from contextlib import closing, suppress
-from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException, HTTPResponse
+from contextlib import closing, contextmanager
+from contextvars import ContextVar
 from typing import Any
-from urllib.parse import urlencode
 
 from rich.progress import Progress
 
-from board_cli.deployment.layout import HOST, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.lock import Lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.parenthood import die_with_parent
@@ -28,11 +27,10 @@ from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
-# How long a worker may take to begin a command, and how long it may then be silent. The commands' own timeouts are shorter.
-ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0
 # The values of a republish's "fault" (how the database and the log disagreed) that mean that acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
 Check = Callable[[], None]  # This is called repeatedly while a command runs, and may raise an exception to end the command.
+_lock_descriptors: ContextVar[tuple[int, ...]] = ContextVar("lock_descriptors", default=())  # See `sharing_lock`.
 
 
 def publishers() -> list[Service]:
@@ -62,10 +60,10 @@ def republish_service(
     return follow(layout, service, ("republish", "--json", *options), check, progress)
 
 
-def fault(layout: Layout, service: Service) -> str | None:
+def fault(layout: Layout, service: Service, progress: Progress | None = None) -> str | None:
     """Return why the service's database and the log disagree, or why its events are not sent, or None if all is well."""
     try:
-        refused = follow(layout, service, ("republish", "--check", "--json")).get("refused")
+        refused = follow(layout, service, ("republish", "--check", "--json"), progress=progress).get("refused")
     except CliError as error:
         return str(error)
     return f"{service.name}: events wait: {'. '.join(refused)}" if refused else None
@@ -74,6 +72,19 @@ def fault(layout: Layout, service: Service) -> str | None:
 def with_program(text: str) -> str:
     """Replace `board` in a service's message by the command as this user types it."""
     return text.replace("`board ", f"`{PROGRAM} ")
+
+
+@contextmanager
+def sharing_lock(held: Lock) -> Iterator[None]:
+    """During the block, each command that `follow` starts inherits this lock, and so cannot outlive it.
+
+    If this process is killed, Linux kills the command too. Elsewhere the command runs until its next output, and keeps the lock.
+    """
+    token = _lock_descriptors.set((*_lock_descriptors.get(), held.descriptor))
+    try:
+        yield
+    finally:
+        _lock_descriptors.reset(token)
 
 
 def follow(
@@ -87,43 +98,13 @@ def follow(
         with Terminal().progress() as own:
             return follow(layout, service, arguments, check, own)
     task, last = progress.add_task(f"{arguments[0]} {service.name}", total=None), {}
-    # Only the steps of a purge run in the workers. A repair is rare, and has to survive a worker's restart.
-    response = _ask_worker(layout, service, arguments) if arguments[0] == "purge" or "--routine" in arguments else None
     try:
-        with closing(_in_worker(service, response) if response else _in_process(layout, service, arguments, check)) as lines:
+        with closing(_in_process(layout, service, arguments, check)) as lines:
             for last in lines:
                 progress.update(task, completed=last.get("done"), total=last.get("total"))
     finally:
         progress.remove_task(task)
     return last
-
-
-def _ask_worker(layout: Layout, service: Service, arguments: tuple[str, ...]) -> HTTPResponse | None:
-    """Start the command in the service's worker. Return None if that is not running, or if it is in another container."""
-    connection = HTTPConnection(HOST, layout.health_port(service), timeout=ACCEPT_SECONDS)
-    with suppress(OSError, HTTPException):
-        headers = {"Authorization": f"Bearer {layout.control_token_file.read_text()}"}
-        connection.request(
-            "POST", f"/commands/{arguments[0]}?{urlencode({'argument': arguments[1:]}, doseq=True)}", None, headers
-        )
-        stream = connection.sock
-        if (response := connection.getresponse()).status == HTTPStatus.OK:
-            stream.settimeout(SILENCE_SECONDS)
-            return response
-        response.close()
-    connection.close()
-    return None
-
-
-def _in_worker(service: Service, response: HTTPResponse) -> Generator[dict[str, Any], None, None]:
-    problem = "the worker has stopped during the step; run it again"
-    with response, suppress(OSError, ValueError):
-        for line in map(json.loads, response):
-            if "error" not in line:
-                yield line
-            elif not (problem := line["error"]):
-                return
-    raise CliError(f"{service.name}: {with_program(problem)}")
 
 
 def _in_process(
@@ -138,12 +119,15 @@ def _in_process(
             stdout=subprocess.PIPE,
             stderr=errors,
             start_new_session=True,
+            pass_fds=_lock_descriptors.get(),
             preexec_fn=die_with_parent(),  # noqa: PLW1509 - it takes no lock
         ) as process:
             try:
                 yield from map(json.loads, _lines(process, check))
+                process.wait()
             except BaseException:
                 process.kill()
+                process.wait()  # After Ctrl-C, Popen would not wait, and the caller would release its lock too early.
                 raise
         if process.returncode != 0:
             errors.seek(0)
