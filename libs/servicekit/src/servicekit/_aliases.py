@@ -2,6 +2,7 @@
 
 A key is `module`, `module:name` or `module:Class.attribute`. The rows that lead to `board_rules` need the distribution
 `board-events`, which every service has. A moved module keeps its logger's name, since users' settings and queries may name it.
+`runtime.worker_commands` is also kept only for released programs.
 """
 
 ALIASES = {
@@ -81,4 +82,7 @@ ALIASES = {
     "servicekit.upkeep.republishing.tables:Said": "servicekit.upkeep.republishing.tables:LoggedPart",
     "servicekit.db.pruning:Pruning.turn": "prune_if_due",
     "servicekit.upkeep.republishing.examining:Examiner.examine_patiently": "examine_with_retries",
+    "servicekit.upkeep.erasing.sqlite:BUSY_SECONDS": "servicekit.db.sqlite.checkpoints:BUSY_SECONDS",
 }
+# Released variables that may still be set, and have no effect (ADR 0148).
+IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)
