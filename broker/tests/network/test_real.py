@@ -10,6 +10,7 @@ import errno
 import socket
 import sys
 import threading
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -182,3 +183,13 @@ def test_exception_in_the_failure_callback_is_not_swallowed() -> None:
 def test_invalid_host_name_returns_an_os_error(host: str) -> None:
     error = look_up(host)
     assert isinstance(error, OSError)
+
+
+def test_a_port_in_use_is_noticed_where_bind_allows_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft_wire.client.port_check.BIND_DETECTS_OVERLAP", False)
+    with socket.create_server(("127.0.0.1", 0)) as other, closing(new_loop()) as loop:
+        # As on Windows and macOS, `bind` succeeds beside the other server.
+        bind = socket.socket.bind
+        monkeypatch.setattr(socket.socket, "bind", lambda sock, address: bind(sock, (address[0], 0)))
+        with pytest.raises(OSError, match=r"cannot listen on .*: Address already in use"):
+            RealNetwork(loop).listen("127.0.0.1", other.getsockname()[1], asyncio.BufferedProtocol)

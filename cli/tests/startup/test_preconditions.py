@@ -84,3 +84,12 @@ def test_directory_for_another_number_of_brokers_is_rejected(tmp_path: Path, mad
         preconditions.check_brokers(new)
     preconditions.check_brokers(old)
     preconditions.check_brokers(Layout(tmp_path, external_broker="kafka.example:9092", brokers=wanted))
+
+
+def test_a_port_in_use_is_noticed_where_bind_allows_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft_wire.client.port_check.BIND_DETECTS_OVERLAP", False)
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        # As on Windows and macOS, `bind` succeeds beside the other server.
+        bind = socket.socket.bind
+        monkeypatch.setattr(socket.socket, "bind", lambda sock, address: bind(sock, (address[0], 0)))
+        assert preconditions.port_problem(other.getsockname()[1]) == "Address already in use"

@@ -9,6 +9,8 @@ import sys
 import threading
 from collections.abc import Callable
 
+from tinykraft_wire.client.port_check import check_unused
+
 from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory, SentFile
 
@@ -41,6 +43,7 @@ class RealListener:
         self._socket = socket.socket(family, socket.SOCK_STREAM)
         reuse_address(self._socket)
         try:
+            check_unused(family, host, port)
             self._socket.bind((host, port))
             self._socket.listen(BACKLOG)
         except OSError as error:

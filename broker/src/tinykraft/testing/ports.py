@@ -15,6 +15,8 @@ from functools import cache
 from pathlib import Path
 from random import SystemRandom
 
+from tinykraft_wire.client.port_check import check_unused
+
 from tinykraft.network.real import reuse_address
 from tinykraft.storage.system_calls import lock_byte, unlock_byte
 from tinykraft.testing.settings import HOST
@@ -43,6 +45,7 @@ def free_ports(count: int) -> list[int]:
 
 def claim(port: int) -> int:
     """Reserve a port for this process and return it; 0 lets the kernel choose. Raises OSError if it is reserved or in use."""
+    check_unused(socket.AF_INET, HOST, port)
     with _locking, socket.socket() as probe:
         # Bind as a server does, so that lingering connections of a killed server do not count.
         reuse_address(probe)

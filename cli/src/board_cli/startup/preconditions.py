@@ -4,6 +4,8 @@ import shutil
 import socket
 import tempfile
 
+from tinykraft_wire.client.port_check import check_unused
+
 from board_cli.deployment import apache_kafka, first_location, membership
 from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
 from board_cli.errors import CliError
@@ -109,6 +111,7 @@ def port_problem(port: int) -> str:
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
+            check_unused(socket.AF_INET, HOST, port)
             probe.bind((HOST, port))
         except OSError as error:
             return str(error.strerror)
