@@ -151,6 +151,22 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
     wait_until(lambda: not noticed(board), "the warnings to end")
 
 
+def test_up_and_verify_say_how_to_repair_a_damaged_log(tmp_path: Path) -> None:
+    with embedded_board(tmp_path, brokers=1) as board:
+        board.must("seed", "--small")
+        board.down()
+        (segment,) = board.layout.broker_directory(1).glob("article-topic-0/*.log")
+        with segment.open("r+b") as file:
+            file.seek(segment.stat().st_size // 2)
+            file.write(bytes(4096))
+        started = board.must("up", "--detach", "--low-memory", "--port-base", str(board.layout.port_base), "--brokers", "1")
+        for output in (started, board.run("verify").stderr):
+            assert "article: the log lacks its newest events" in output
+            assert "board republish" in output
+        board.must("republish")
+        assert board.must("verify").endswith("no difference\n")
+
+
 def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache_kafka_board: EmbeddedBoard) -> None:
     board = apache_kafka_board
     write(board)

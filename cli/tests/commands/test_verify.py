@@ -6,14 +6,17 @@ difference may only mean that an event is in flight, so it counts only if the lo
 
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from board_cli.clients.api import Refused
 from board_cli.commands import verify
 from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.verify import Differences, LogView, SourceData
 from board_cli.verify.delays import Delayed
+from board_cli.verify.log_view import UnreadableLog
 
 
 @pytest.fixture
@@ -99,3 +102,21 @@ def test_number_of_printed_differences_is_limited(capsys: pytest.CaptureFixture[
     assert out.endswith("70 differences\n")
     verify._print(Terminal(), verify.Findings(Differences(), SourceData(), LogView(), 0))
     assert capsys.readouterr().out.endswith("no difference\n")
+
+
+@pytest.mark.parametrize(("brokers", "remedy"), [(1, "up --low-memory.* republish"), (3, "copies another replica")])
+def test_unreadable_log_is_reported_with_its_remedy(tmp_path, monkeypatch, brokers, remedy) -> None:
+    monkeypatch.setattr(verify, "read_log", Mock(side_effect=UnreadableLog("article-topic-0 cannot be read")))
+    with pytest.raises(CliError, match=f"article-topic-0 cannot be read.*{remedy}"):
+        verify._read_intact_log(Layout(tmp_path, brokers=brokers), print)
+
+
+def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_path, monkeypatch) -> None:
+    log = Mock(lacks=lambda: ["article-topic-0 is incomplete"])
+    faults = {}
+    monkeypatch.setattr(verify, "read_log", lambda *_: log)
+    monkeypatch.setattr(verify.republishing, "fault", lambda layout, service, progress: faults.get(service.name))
+    assert verify._read_intact_log(Layout(tmp_path), print) is log
+    faults["article"] = "article: run republish"
+    with pytest.raises(CliError, match=r"needs repair\n    article: run republish$"):
+        verify._read_intact_log(Layout(tmp_path), print)

@@ -10,6 +10,7 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -64,7 +65,9 @@ def run(arguments: argparse.Namespace) -> int:
         check_data_directory(layout)  # `prepare_start` records the S3 bucket of BOARD_UPLOADS in that directory.
     uploads.prepare_start(layout, warn=lambda text: terminal.say(f"board: {text}"))
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
-    supervisor.run(on_ready=lambda: _announce(terminal, layout, offers_link=not arguments.without_link))
+    supervisor.run(
+        on_ready=lambda: _announce(terminal, layout, offers_link=not arguments.without_link, warnings=supervisor.log_warnings)
+    )
     return 0
 
 
@@ -108,7 +111,7 @@ def valkey_maxmemory() -> str:
     return value
 
 
-def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
+def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool, warnings: Sequence[str] = ()) -> None:
     table = plain_table("service", "address", "")
     for service in SERVICES.values():
         table.add_row(service.name, layout.url(service), service.description)
@@ -135,6 +138,8 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
         terminal.say(line)
     if offers_link:
         _offer_setup_link(terminal, layout)
+    for warning in warnings:
+        terminal.say(f"warning: {warning}")
     terminal.say("ready")
 
 

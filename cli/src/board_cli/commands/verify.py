@@ -16,6 +16,7 @@ A service that reports a delay is waited for. If it still does at the timeout, t
 import argparse
 import json
 import time
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -25,14 +26,15 @@ from rich.progress import Progress
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import tokens_of, who_has_left
-from board_cli.deployment.layout import Layout
+from board_cli.deployment import containers
+from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import BUILT_IN_GROUPS
 from board_cli.terminal import Terminal, working
-from board_cli.upkeep import uploads
+from board_cli.upkeep import republishing, uploads
 from board_cli.verify import (
     Differences,
     LogView,
@@ -44,6 +46,7 @@ from board_cli.verify import (
     read_log,
 )
 from board_cli.verify.delays import Delayed, is_read_view_complete, notifications_of, wait_for_notifications, wait_for_projections
+from board_cli.verify.log_view import UnreadableLog
 from board_cli.verify.notifications import compare_notifications, people_in
 
 # Events that still wait in an outbox look like differences. So differences count only once the log has not grown for this long,
@@ -145,7 +148,7 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
     differences = Differences()
     with closing(board), terminal.progress() as progress:
         task = progress.add_task("reading the log", total=None)
-        log = read_log(layout.bootstrap_servers, lambda count: progress.update(task, completed=count))
+        log = _read_intact_log(layout, lambda count: progress.update(task, completed=count))
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         progress.reset(task, description="waiting for the groups")
@@ -164,6 +167,29 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
         compare_search(board, sources, differences, progress)
         _compare_notifications(layout, log, differences, progress, timeout_seconds)
         return Findings(differences, sources, log, len(ledger), is_read_view_complete(board))
+
+
+def _read_intact_log(layout: Layout, show: Callable[[int], object]) -> LogView:
+    """Read the log. Raises CliError with the remedy if it needs repair, since waiting for its consumers would not help."""
+    try:
+        log = read_log(layout.bootstrap_servers, show)
+    except UnreadableLog as error:
+        raise CliError(f"{error}. A broker's file may be damaged: {_damage_remedy(layout)}") from error
+    if log.lacks():  # That is also the case during a republish, so the services have to confirm it.
+        no_bar = Progress(disable=True)  # The caller shows one.
+        faults = [republishing.fault(layout, service, no_bar) for service in republishing.publishers()]
+        if any(faults):
+            raise CliError("\n    ".join(["nothing was compared, because the log needs repair", *filter(None, faults)]))
+    return log
+
+
+def _damage_remedy(layout: Layout) -> str:
+    if containers.is_inside() or layout.external_broker or len(layout.broker_ids) >= BROKERS:
+        return (
+            f"if `{PROGRAM} status` shows no other fault, stop that partition's leader, move its directory of the partition "
+            "away, and start it again, so that it copies another replica"
+        )
+    return f"run `{PROGRAM} down`, then `{PROGRAM} up --low-memory`, which cuts it at the damage, and then `{PROGRAM} republish`"
 
 
 def _compare_notifications(

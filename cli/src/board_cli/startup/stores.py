@@ -1,4 +1,7 @@
-"""Creates the cluster's id, the token keys and the tables in the data directory, and prepares recovery. All is idempotent."""
+"""Creates the cluster's id, the token keys and the tables in the data directory, and prepares recovery. All is idempotent.
+
+It also checks whether the stores still agree after that recovery.
+"""
 
 import base64
 import tempfile
@@ -11,6 +14,7 @@ from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import SERVICES, Service
 from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
+from board_cli.upkeep.republishing import publishers, with_program
 
 MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
 ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
@@ -50,6 +54,18 @@ def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
 def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
     (layout.data / service.name).mkdir(parents=True, exist_ok=True)
     _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
+
+
+def log_warnings(layout: Layout, check: Check, fork: Fork | None = None) -> list[str]:
+    """Compare each database with the Kafka log, and return the disagreements with their remedies. The brokers must be running."""
+    warnings = []
+    for service in publishers():
+        try:
+            _manage(layout, service, check, fork, "republish", "--check")
+        except CliError as error:
+            cause = str(error).rpartition("CommandError: ")[2]  # Without that prefix, this is the whole message.
+            warnings.append(f"{service.name}: {with_program(cause)}")
+    return warnings
 
 
 def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:

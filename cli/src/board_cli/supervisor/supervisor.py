@@ -30,7 +30,7 @@ from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
 from board_cli.startup import feature_levels, quorum_addresses, stores
-from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
+from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
@@ -62,6 +62,7 @@ class Supervisor:
         self.layout = layout
         self.say = say
         self.children: list[Child] = []
+        self.log_warnings: list[str] = []  # Where the Kafka log and the databases disagreed at the start.
         self.state = State(
             pid=os.getpid(),
             port_base=layout.port_base,
@@ -126,6 +127,7 @@ class Supervisor:
     def _start(self) -> None:
         """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self.layout)
+        has_earlier_log = (self.layout.data / CLUSTER_FILE).exists() and not self.layout.republish_marker.exists()
         self._security.prepare()  # Writes the secrets of a secured board.
         stores.name_cluster(self.layout)
         stores.prepare_recovery(self.layout)
@@ -157,6 +159,8 @@ class Supervisor:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
                 run_in_fork(self._set_up_cluster, self._during("creating topics"), self.say)
                 feature_levels.raise_levels(self.layout, self._during("checking the feature levels"), self.say)
+                if has_earlier_log:  # Before the services start, this adds nothing to the board's peak memory.
+                    self.log_warnings = stores.log_warnings(self.layout, self._during("checking the log"), self._forks.fork)
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
         run_in_fork(self._spread_leaders, self._during("electing leaders"), self.say)

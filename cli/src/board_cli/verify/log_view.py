@@ -21,6 +21,8 @@ from board_cli.verify.completeness import MARKS, Completeness
 TIMEOUT_SECONDS = 30.0
 BATCH = 1000
 BATCH_SECONDS = 0.1  # consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
+# What a consumer reports for a damaged batch. _NOT_IMPLEMENTED stands for an unknown magic byte.
+DAMAGE_ERRORS = (KafkaError._BAD_MSG, KafkaError._BAD_COMPRESSION, KafkaError._NOT_IMPLEMENTED, KafkaError.INVALID_MSG)
 ZONE = ZoneInfo(os.environ.get("BOARD_ZONE") or "Asia/Seoul")
 
 # After these events an article is in no list; a newer article.updated restores a hidden one.
@@ -143,13 +145,16 @@ def _day(time: str) -> date:
     return datetime.fromisoformat(time).astimezone(ZONE).date()
 
 
+class UnreadableLog(CliError):
+    """The brokers responded, but did not deliver all records of a partition intact."""
+
+
 def read_log(bootstrap_servers: str, show: Callable[[int], object] = lambda count: None) -> LogView:
     """Read all topics to their current end, calling `show` with the events so far. Raises CliError if they cannot be read."""
     view = LogView()
     # Partition EOF events are needed, because transaction markers may follow the last record.
-    consumer = Consumer(
-        kafka_clients.for_consumer(bootstrap_servers, {"auto.offset.reset": "earliest", "enable.partition.eof": True})
-    )
+    settings = {"auto.offset.reset": "earliest", "enable.partition.eof": True, "check.crcs": True}
+    consumer = Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))
     try:
         metadata = consumer.list_topics(timeout=TIMEOUT_SECONDS)
         ends: dict[tuple[str, int], int] = {}
@@ -167,7 +172,7 @@ def read_log(bootstrap_servers: str, show: Callable[[int], object] = lambda coun
                 _read_message(view, message, ends)
                 progress_at = time.monotonic()
             if time.monotonic() - progress_at > TIMEOUT_SECONDS:
-                raise CliError(f"the log could not be read to its end; still missing: {sorted(ends)}")
+                raise UnreadableLog(f"the log could not be read to its end; still missing: {sorted(ends)}")
     except KafkaException as error:
         raise CliError(f"the broker at {bootstrap_servers} does not answer: {error.args[0].str()}") from error
     finally:
@@ -179,6 +184,8 @@ def _read_message(view: LogView, message: Message, ends: dict[tuple[str, int], i
     """Add a record to the view, and remove its partition from `ends` once that is read to its end."""
     error, value = message.error(), message.value()
     topic, partition, offset = message.topic(), message.partition(), message.offset()
+    if error is not None and error.code() in DAMAGE_ERRORS:
+        raise UnreadableLog(f"{topic}-{partition} cannot be read: {error.str()}")
     if error is not None and error.code() != KafkaError._PARTITION_EOF:
         raise KafkaException(error)
     assert topic is not None and partition is not None and offset is not None
