@@ -2,6 +2,7 @@
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
 `upkeep.purging.task.completing_waiting_tasks` is also kept only for released programs.
+So are `ACCEPT_SECONDS` and `SILENCE_SECONDS` in `upkeep.republishing`.
 """
 
 ALIASES = {
@@ -32,8 +33,6 @@ ALIASES = {
     "board_cli.supervisor.control:Control.interrupt_by(bell)": "wakeup",
     "board_cli.supervisor.http_server:Server.interrupt_by(bell)": "wakeup",
     "board_cli.upkeep.backups.places:sync": "board_cli.files:sync",
-    "board_cli.upkeep.republishing:ACCEPT_SECONDS": "board_cli._retired:ACCEPT_SECONDS",
-    "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

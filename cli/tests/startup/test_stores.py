@@ -3,7 +3,7 @@
 import sys
 
 from board_cli.deployment.layout import Layout
-from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
 from board_cli.startup import stores
 
 CHECK = """
@@ -15,4 +15,6 @@ if os.environ["DATABASE_URL"].endswith("article/db.sqlite3"):
 
 def test_a_disagreement_is_a_warning_with_its_remedy(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(Layout, "manage", lambda *_: (sys.executable, "-S", "-c", CHECK))
-    assert stores.log_warnings(Layout(tmp_path), lambda: None) == [f"article: the log was lost. Run `{PROGRAM} republish`"]
+    layout = Layout(tmp_path)
+    assert stores.log_problem(layout, SERVICES["article"], lambda: None) == "the log was lost. Run `board republish`"
+    assert stores.log_problem(layout, SERVICES["comment"], lambda: None) is None

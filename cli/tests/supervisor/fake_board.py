@@ -62,7 +62,7 @@ class FakeLayout(Layout):
 def main() -> int:
     stores.make_keys = lambda *arguments: None
     stores.migrate = lambda *arguments: None
-    stores.log_warnings = lambda *arguments: []
+    stores.log_problem = lambda *arguments: None
     prepare.create_topics = lambda *arguments, **options: None
     prepare.spread_leaders = lambda *arguments: None
     feature_levels.raise_levels = lambda *arguments: None

@@ -14,7 +14,6 @@ from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import SERVICES, Service
 from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
-from board_cli.upkeep.republishing import publishers, with_program
 
 MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
 ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
@@ -56,16 +55,13 @@ def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = 
     _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
 
 
-def log_warnings(layout: Layout, check: Check, fork: Fork | None = None) -> list[str]:
-    """Compare each database with the Kafka log, and return the disagreements with their remedies. The brokers must be running."""
-    warnings = []
-    for service in publishers():
-        try:
-            _manage(layout, service, check, fork, "republish", "--check")
-        except CliError as error:
-            cause = str(error).rpartition("CommandError: ")[2]  # Without that prefix, this is the whole message.
-            warnings.append(f"{service.name}: {with_program(cause)}")
-    return warnings
+def log_problem(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> str | None:
+    """Return how the service's database and the Kafka log disagree, with the remedy, or None. The brokers must be running."""
+    try:
+        _manage(layout, service, check, fork, "republish", "--check")
+    except CliError as error:
+        return str(error).rpartition("CommandError: ")[2]  # Without that prefix, this is the whole message.
+    return None
 
 
 def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:

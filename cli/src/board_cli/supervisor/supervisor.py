@@ -160,7 +160,7 @@ class Supervisor:
                 run_in_fork(self._set_up_cluster, self._during("creating topics"), self.say)
                 feature_levels.raise_levels(self.layout, self._during("checking the feature levels"), self.say)
                 if has_earlier_log:  # Before the services start, this adds nothing to the board's peak memory.
-                    self.log_warnings = stores.log_warnings(self.layout, self._during("checking the log"), self._forks.fork)
+                    self._check_log()
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
         run_in_fork(self._spread_leaders, self._during("electing leaders"), self.say)
@@ -168,6 +168,12 @@ class Supervisor:
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
             self.layout.republish_marker.unlink(missing_ok=True)
+
+    def _check_log(self) -> None:
+        check = self._during("checking the log")
+        for service in republishing.publishers():
+            if problem := stores.log_problem(self.layout, service, check, self._forks.fork):
+                self.log_warnings.append(f"{service.name}: {republishing.with_program(problem)}")
 
     def _during(self, what: str) -> Check:
         """Return the check for a step of the start, which also says now and then that the step goes on."""
