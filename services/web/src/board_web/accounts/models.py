@@ -12,6 +12,7 @@ from servicekit.envelope import format_time
 from board_web.accounts.names import KEY_MAX, NAME_MAX, fold
 
 NOTE_MAX = 60
+INVITATION_MESSAGE_MAX = 2000
 ABOUT_MAX = 300
 EMAIL_MAX = 254  # RFC 5321.
 
@@ -170,6 +171,7 @@ class Invitation(models.Model):
     delivery = models.CharField(max_length=8, default="", db_default="")  # A `Delivery`.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     language = models.CharField(max_length=16, default="", db_default="")
+    message = models.TextField(default="", db_default="")  # What its creator adds to the mail, as plain text.
     due_at = models.DateTimeField(null=True)  # When a deferred mail is tried again, or one that is being sent counts as failed.
     failure = models.TextField(null=True)  # Why the mail was deferred, if the operator has to know.
 

@@ -8,7 +8,7 @@ from django.utils.translation import gettext as _
 from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import deployment, task_rows
-from board_web.accounts import admission
+from board_web.accounts import admission, listed_names
 from board_web.accounts.models import Delivery, Invitation, User
 from board_web.mail import mail_html, mailer
 
@@ -26,14 +26,15 @@ def send(server: mailer.Mailer, invitation: Invitation) -> None:
     # The code is made only now, because it is never stored. The update also claims the mail for this task.
     if not (path := admission.replace_code(waiting().filter(id=invitation.id), Delivery.SENDING, due_at=now() + CLAIM)):
         return
-    person = User(id=0, name=invitation.note or invitation.email, email=invitation.email)
+    person = User(id=0, name=listed_names.in_spoken_order(invitation.note) or invitation.email, email=invitation.email)
     outcome, due_at, failure = Delivery.FAILED, None, None
     try:
         with translation.override(invitation.language):
             button = mail_html.Link(_("Sign up"), deployment.absolute(None, path))
             names = {"name": person.name, "staff": invitation.created_by.name if invitation.created_by else _("Staff")}
             text = _("%(name)s, %(staff)s invites you to join this message board. Your link works once, for 30 days.") % names
-            message = mailer.compose(person, _("Your invitation"), [text, button.url], button=button)
+            personal = [line for line in invitation.message.splitlines() if line.strip()]  # Each line becomes a paragraph.
+            message = mailer.compose(person, _("Your invitation"), [text, *personal, button.url], button=button)
         outcome = Delivery.SENT if server.send("invitation", person, message) else Delivery.FAILED
     except task_rows.TryAgain as error:
         if (age := now() - (invitation.expires_at - admission.PERSONAL_LIFETIME)) < AGE_MAX:

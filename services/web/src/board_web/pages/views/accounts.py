@@ -19,7 +19,7 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 from servicekit.rest.problems import BadInput, Unavailable
 
-from board_web.accounts import admission, limits, services
+from board_web.accounts import admission, limits, listed_names, services
 from board_web.accounts.models import Delivery, User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
@@ -73,7 +73,7 @@ def sign_up(request: HttpRequest) -> HttpResponse:
     invitation = request.POST.get("invitation") or request.GET.get("invitation", "")
     try:
         valid = admission.admit(invitation)  # Checks that sign-up is open, or that the invitation is valid.
-        person = {"name": valid.note, "email": valid.email} if valid and valid.delivery else {}
+        person = {"name": listed_names.account_name(valid.note), "email": valid.email} if valid and valid.delivery else {}
         form = SignUpForm(request.POST or None, initial={"invitation": invitation, **person})
         return _sign_up(request, form, valid.email if valid and valid.delivery in (Delivery.SENDING, Delivery.SENT) else "")
     except admission.NotAdmitted as error:

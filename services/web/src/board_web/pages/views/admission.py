@@ -91,9 +91,13 @@ def invite(request: HttpRequest, user: User) -> HttpResponse:
 
 def _again(request: HttpRequest) -> HttpResponse:
     """Show a new link for the personal invitation whose id is in `link`, or queue the mail of the one in `mail` again."""
-    invitation_id = parse_id(request.POST.get("link") or request.POST.get("mail", "")) or 0
-    chosen = admission.unused().exclude(delivery="").filter(id=invitation_id)
-    delivery = Delivery.LINK if "link" in request.POST or chosen.filter(email="") else Delivery.WAITING
+    wants_link = "link" in request.POST
+    invitation_id = parse_id(request.POST["link" if wants_link else "mail"])
+    personal = admission.unused().exclude(delivery="")
+    chosen = personal.filter(id=invitation_id or 0)
+    has_no_address = chosen.filter(email="").exists()
+    delivery = Delivery.LINK if wants_link or has_no_address else Delivery.WAITING
+    # There is no path if the invitation has been used or revoked meanwhile.
     path = admission.replace_code(chosen, delivery, expires_at=now() + admission.PERSONAL_LIFETIME, due_at=None)
     if path and delivery == Delivery.LINK:
         return _page(request, InvitationForm(), link=absolute(request, path))
