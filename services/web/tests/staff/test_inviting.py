@@ -13,7 +13,7 @@ from board_web.accounts import admission, expiry
 from board_web.accounts.models import Invitation, User
 from board_web.mail import invitation_mail, mail_status, notification_mail, subscriptions
 from board_web.mail.models import ConfirmationMail, MailBatch
-from board_web.staff import member_list
+from board_web.staff import inviting, member_list
 from django.core.files.uploadedfile import SimpleUploadedFile
 from mail_server import MailServer
 from page_visitor import PASSWORD, Page, Visitor
@@ -197,3 +197,46 @@ def test_an_ended_invitation_is_deleted_and_calls_for_a_purge(staff: Visitor, mo
     expiry.sweep()
     assert not states()
     assert sum(b'"user.updated"' in bytes(event.value) for event in OutboxEvent.objects.all()) == 2
+
+
+def submit(staff: Visitor, page: Page, fields: dict[str, Any]) -> Page:
+    """Send a page's hidden fields and ticked people, and these fields."""
+    hidden = re.findall(r'type="hidden" name="((?!csrf)[\w-]+)" value="([^"]*)"', page.html)
+    ticked = re.findall(r'name="(person-\d+)" value="([^"]*)" ?checked', page.html)
+    return staff.post("/mod/list", **{name: html.unescape(value) for name, value in hidden + ticked} | fields)
+
+
+def test_somebody_who_is_excluded_anywhere_in_the_file_is_not_invited(staff: Visitor, monkeypatch: Any) -> None:
+    monkeypatch.setattr(member_list, "OPEN_MAX", 2)  # Unticked people take nobody's room.
+    page = preview(staff, "Name,Email,Status\nMax,m@x.org,\nBo,b@x.org,\nAnn,a@x.org,\nM.,M@x.org,banned\nBo,,resigned")
+    assert "Row 2: The file says “Status: banned” (Row 5)" in page.text
+    confirm(staff, page)
+    assert states() == {"Ann": "link"}
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_a_changed_choice_is_previewed_before_anybody_is_invited(staff: Visitor, monkeypatch: Any, is_large: bool) -> None:
+    if is_large:
+        monkeypatch.setattr(inviting, "PACKED_MAX", 10)
+    content = "Name,Email\nJiří,j@x.org".encode("cp1250")
+    page = staff.post("/mod/list", file=SimpleUploadedFile("members.csv", content))
+    assert "Select the same file" in submit(staff, page, {"packed": "damaged"}).text
+    fields = {"choice-encoding": "cp1250", "key": "1"}
+    page = submit(staff, page, fields)
+    if is_large:
+        assert "Select the same file" in page.text
+        page = submit(staff, page, {"file": SimpleUploadedFile("members.csv", content)})
+    assert not states()
+    submit(staff, page, fields)
+    assert states() == {"Jiří": "link"}
+
+
+def test_the_mail_has_the_personal_message_and_leads_to_a_valid_name(staff: Visitor, running: MailServer) -> None:
+    page = preview(staff, 'Name,Email\n"Hill, Bob",bob@example.org')
+    assert 'name="message"' in page.html
+    assert submit(staff, page, {"key": "1", "message": "a" * 2001}).status == 422 and not states()
+    submit(staff, page, {"key": "1", "message": "Our list closes.\r\n\r\n<b>100%</b> of us move."})
+    deliver()
+    (text,) = running.texts
+    assert text.startswith("Bob Hill, ") and {"Our list closes.", "<b>100%</b> of us move."} <= set(text.splitlines())
+    assert 'value="Bob Hill"' in Visitor().get(LINK.findall(text)[0]).html

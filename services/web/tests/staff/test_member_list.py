@@ -6,7 +6,9 @@ from typing import Any
 from zipfile import ZIP_BZIP2, ZIP_DEFLATED, ZipFile
 
 import pytest
-from board_web.staff import member_list, spreadsheets
+from board_web.accounts import listed_names
+from board_web.staff import list_preview, member_list, spreadsheets
+from board_web.staff.lists import headings, workbooks
 from django.core.exceptions import ValidationError
 from django.utils import translation
 
@@ -174,3 +176,177 @@ def test_other_files_are_refused_with_the_fix() -> None:
                 spreadsheets.read(content)
         with pytest.raises(ValidationError, match="at most 5,000 rows"):
             spreadsheets.read(b"a\n" * 5001)
+
+
+def preview_of(content: bytes | str, answers: dict[str, str] | None = None, name: str = "list.csv") -> list_preview.Preview:
+    with translation.override("en"):
+        return list_preview.build(content.encode() if isinstance(content, str) else content, name, answers or {})
+
+
+def doubts_of(content: bytes | str, answers: dict[str, str] | None = None, name: str = "list.csv") -> dict[str, str]:
+    return {row.name: row.doubt for row in preview_of(content, answers, name).rows if not row.problem}
+
+
+def test_headings() -> None:
+    for heading, kind in (
+        ("Display Name", "full"),
+        ("Given name(s)", "first"),
+        ("E-mail Address (home)", "email"),
+        ("E-mail 1 - Value", "email"),
+        ("Primary Email", "email"),
+        ("Email status", "vague"),
+        ("Street name", None),
+    ):
+        assert headings.kind_of(heading) == kind, heading
+
+
+def test_a_status_or_a_remark_unticks_a_person() -> None:
+    for heading, current, other in (
+        ("Group status", "member", "banned"),
+        ("Group status", "owner", "pending"),
+        ("Group status", "manager", "invited"),
+        ("Email status", "", "bouncing"),
+        ("Status", "sub_status_normal", "sub_status_banned"),
+        ("User Status", "user_status_confirmed", "user_status_notconfirmed"),
+        ("Status", "", "gesperrt"),
+        ("Status (member or banned)", "member", "banned"),
+        ("role", "member", "nonmember"),
+        ("nomail", "off", "[B]"),
+        ("UNSUB_TIME", "", "2026-01-02 10:00:00"),
+        ("CLEAN_TIME", "", "2026-01-02 10:00:00"),
+        ("Banned?", "no", "x"),
+        ("Date left", "-", "2024"),
+        ("Active", "TRUE", "FALSE"),
+        ("Active", "yes", ""),
+        ("State", "Ohio", "Suspended"),
+        ("Notes", "former treasurer at 3 Old Road", "left in 2024"),
+        ("회원 상태", "활동 중", "승인대기"),
+        ("등급", "정회원", "탈퇴회원"),
+        ("탈퇴 여부", "X", "O"),
+        ("비고", "대기업 근무. 정지훈 추천", "활동 정지"),
+    ):
+        content = f"Members of walk\nEmail address,Nickname,{heading}\npending@x.org,Ann,{current}\nm@x.org,Max,{other}"
+        assert doubts_of(content) == {"Ann": "", "Max": f"The file says “{heading}: {other or '-'}”"}, content
+    assert doubts_of("Ann,active,a@x.org\nMax,banned,m@x.org") == {"Ann": "", "Max": "The file says “banned”"}
+    side_by_side = "Status,Name,Email,Status,Name,Email\nactive,Ann,a@x.org,banned,Max,m@x.org"
+    assert doubts_of(side_by_side) == {"Ann": "", "Max": "The file says “Status: banned”"}
+
+
+def test_a_title_unticks_the_people_below_it() -> None:
+    for title in ("Former members", "Members (former)", "Ex-members", "Banned", "Waiting list", "탈퇴자 명단", "전 회원"):
+        for heading in ("", "Name,Email\n", "Full name,E-mail\n"):
+            doubts = doubts_of(f"Name,Email\nAnn,a@x.org\n{title}\n{heading}Max,m@x.org\nNew members\nBo,b@x.org")
+            assert [doubts[name] for name in ("Ann", "Max", "Bo")] == ["", f"Listed under “{title}”", ""]
+        assert doubts_of(f"{title}\nName,Email\nMax,m@x.org") == {"Max": f"Listed under “{title}”"}
+    assert doubts_of("Max,m@x.org", name="unsubscribed_export.csv") == {"Max": "Listed under “unsubscribed_export”"}
+    doubts = doubts_of("Name\nGil Old\nMax (resigned)\nAnn", name="old list.csv")
+    assert [name for name, doubt in doubts.items() if doubt] == ["Max (resigned)"]
+
+
+def test_the_export_of_a_board_is_read_back() -> None:
+    rows = rows_of(
+        "\ufeffName,Email,Status,Role,Joined\r\nFirst,,active,member,2026-01-02\r\nSum Lee,,active,staff,2026-01-02\r\n"
+        "'=Ann,'+ann@x.org,active,member,2026-01-02T10:00:00Z\r\nMax,'-m@x.org,suspended,member,\r\n박준,,pending,member,\r\n"
+    )
+    assert [(row.name, row.email, row.problem + row.doubt) for row in rows] == [
+        ("First", "", ""),
+        ("Sum Lee", "", ""),
+        ("=Ann", "+ann@x.org", ""),
+        ("Max", "-m@x.org", "The file says “Status: suspended”"),
+        ("박준", "", "The file says “Status: pending”"),
+    ]
+
+
+def test_staff_choose_between_unclear_address_columns() -> None:
+    for heading in ("Emergency contact email,Name,Home email", "Email (work),Name,Email (home)", "Email,Name,Email", "A,Name,B"):
+        content = f"{heading}\nother@x.org,Ann,ann@x.org"
+        assert doubts_of(content) == {"Ann": "The address may be somebody else’s"} and preview_of(content).groups[0].warning
+        (row,) = preview_of(content, {"choice-0-1-email": "2"}).rows
+        assert (row.email, row.doubt) == ("ann@x.org", "")
+    only_parent = "Name,Parent email\nAnn,mum@x.org"
+    assert doubts_of(only_parent, {"choice-0-1-email": "nonsense"})["Ann"]
+    (row,) = preview_of(only_parent, {"choice-0-1-email": "-1"}).rows
+    assert (row.name, row.email, row.problem + row.doubt) == ("Ann", "", "")
+    assert not preview_of("Name,Parent email,Email\nAnn,mum@x.org,ann@x.org").groups[0].is_open
+
+
+def test_staff_choose_the_columns_of_names_and_statuses() -> None:
+    content = "Ort,Nachname,Vorname,E-Mail,Dabei\nUlm,Lee,Ann,a@x.org,1\nKiel,Roe,Max,m@x.org,0"
+    assert preview_of(content).groups[0].warning
+    answers = {"choice-0-1-name": "2", "choice-0-1-surname": "1", "choice-0-1-status": "4"}
+    assert doubts_of(content, answers) == {"Ann Lee": "", "Max Roe": "The file says “Dabei: 0”"}
+    grades = "Name,Status\nAnn,Gold\nMax,banned"
+    assert doubts_of(grades, {"choice-0-1-status": "-1"}) == {"Ann": "", "Max": "The file says “Status: banned”"}
+
+
+def test_staff_choose_the_encoding_by_a_sample() -> None:
+    for name, codec in (("Jiří", "cp1250"), ("Żółć", "cp1250"), ("Müller", "mac_roman"), ("Ольга", "cp1251"), ("山田", "cp932")):
+        content = f"Name,Email\r{name},a@x.org".encode(codec)
+        group = preview_of(content).groups[0]
+        assert "not in UTF-8" in group.warning and group.questions[0].options[codec].startswith(name)
+        assert doubts_of(content, {"choice-encoding": codec}) == {name: ""}
+    assert [group.title for group in preview_of(KOREAN).groups] == ["Columns (Row 1)"]
+
+
+@pytest.mark.full
+def test_hidden_and_struck_out_rows_are_unticked() -> None:
+    import openpyxl
+    from openpyxl.cell.rich_text import CellRichText, TextBlock
+    from openpyxl.cell.text import InlineFont
+    from openpyxl.styles import Font
+
+    people = [[name, f"{name}@x.org", "0123"] for name in ("Ann", "Bo", "Cy", "Di", "Ed")]
+    content = workbook(now=[["Name", "Email", "Phone"], *people], **{"Former members": [["Max", "m@x.org"]]})
+    book = openpyxl.load_workbook(io.BytesIO(content))
+    sheet = book["now"]
+    sheet.row_dimensions[3].hidden = True
+    for cell in ("C2", "A4", "B5"):
+        sheet[cell].font = Font(strike=True)
+    sheet["A6"] = CellRichText(TextBlock(InlineFont(strike=True), "Ed"))
+    book.save(file := io.BytesIO())
+    assert doubts_of(file.getvalue()) == {
+        "Ann": "",
+        "Bo": "Hidden or filtered out in the file",
+        **dict.fromkeys(("Cy", "Di", "Ed"), "Struck out in the file"),
+        "Max": "Listed under “Former members”",
+    }
+
+
+@pytest.mark.full
+def test_formulas_escapes_and_formatted_empty_rows(monkeypatch: pytest.MonkeyPatch) -> None:
+    content = workbook(now=[["Name", "Email"], ["Ann Lee_x000D_", "a@x.org_x000D_"], ["Bo", "=C3"]])
+    ann = ("Ann Lee", "a@x.org")
+    assert people_of(content) == [ann] and "formula has no stored result" in rows_of(content)[1].problem
+    for style in (b's=""', b's="99"'):
+        assert people_of(edited(content, b'<c r="A2"', b'<c r="A2" ' + style)) == [ann]
+    empty_result = edited(content, b'<c r="B3"', b'<c r="B3" t="str"')
+    assert people_of(empty_result) == [ann, ("Bo", "")]
+    assert people_of(edited(empty_result, b"</f>", b"</f><v>b@x.org</v>")) == [ann, ("Bo", "b@x.org")]
+
+    empty_row = '<row r="{0}">' + '<c r="A{0}" s="0" t="n"/>' * 26 + "</row>"
+    empty_rows = "".join(map(empty_row.format, range(4, 11_004)))
+    formatted = edited(content, b"</sheetData>", f"{empty_rows}</sheetData>".encode())
+    assert people_of(formatted) == [ann]
+
+    monkeypatch.setattr(workbooks, "UNPACKED_BYTES_MAX", 1 << 20)
+    strict = edited(content, b"schemas.openxmlformats.org/officeDocument/2006", b"purl.oclc.org/ooxml/officeDocument")
+    strict = edited(strict, b"schemas.openxmlformats.org/spreadsheetml/2006", b"purl.oclc.org/ooxml/spreadsheetml")
+    for bad, message in ((formatted, "Unpacked"), (strict, "not as Strict")):
+        with translation.override("en"), pytest.raises(ValidationError, match=message):
+            spreadsheets.read(bad)
+
+
+def test_a_proposed_account_name_is_valid_or_empty() -> None:
+    for listed, proposed in (
+        ("Hill, Bob", "Bob Hill"),
+        ("Hill, Bob, Jr.", "Bob Hill Jr."),
+        ("Bob Hill, Jr.", "Bob Hill Jr."),
+        ("Hill, Bob (chair)", "Bob Hill"),
+        ('Robert "Bob" Hill', "Robert Hill"),
+        ("김, 민지", "김민지"),
+        ("김민지(총무)", "김민지(총무)"),
+        ("Maria Fernanda de los Santos Oliveira Lima", "Maria Lima"),
+        ("Admin", ""),
+        ("", ""),
+    ):
+        assert listed_names.account_name(listed) == proposed

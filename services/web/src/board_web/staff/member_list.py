@@ -1,33 +1,25 @@
-"""Finds the people in the rows of a member list, and decides who of them needs an invitation. It stores nothing."""
+"""Finds the people in the rows of a member list, and decides who of them needs an invitation. It stores nothing.
+
+The steps are in the package `lists`. A new column heading goes into `lists/headings.py`.
+"""
 
 import re
-import unicodedata
-from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import pairwise
-from sys import maxsize
+from pathlib import PurePath
 
-from django.core.validators import validate_email
 from django.utils.translation import gettext as _
 
 from board_web.accounts import admission
-from board_web.accounts.models import EMAIL_MAX, NOTE_MAX, User
+from board_web.accounts.listed_names import in_spoken_order
+from board_web.accounts.models import NOTE_MAX, User
 from board_web.accounts.names import fold
+from board_web.staff.lists import cells, exclusions, tables
+from board_web.staff.lists.columns import NO_COLUMN, Choice, Columns, detect
+from board_web.staff.lists.tables import Layout, Line
 
 OPEN_MAX = 900  # Unused personal invitations. The preview has a field for each person, and Django accepts 1,000 in a form.
-HEADINGS = {  # They match a heading in lower case, without spaces, punctuation, and what follows a bracket or a slash.
-    "full": "(full|display|real|member)s?name|(회원)?(성명|성함)|회원(명|이름)|실명|姓名",
-    "first": "(first|given|fore)(names?)?",
-    "name": "(your)?names?|이름",
-    "last": "(last|family|sur)(name)?|성씨?",
-    "nick": "(nick|user|contacts?)name|member|닉네임|별명|회원",
-    "email": (EMAIL := "(your|members?|본인|회원)?(e?mail|이?메일|전자우편)(address|주소)?"),
-    "vague": f"(?!{EMAIL}$).*(email|메일|전자우편).*",  # Such a column may have somebody else's address, or a consent.
-}
-NAME = re.compile(r"(?!(total|sum|[합총소] ?계|총원?)\b|.*(\bmembers|명단|회원)$)[^\W\d_][^@:]*", re.IGNORECASE)
-MAILBOX = re.compile(r"([^@]*(?:[<(]|[가-힣] ))? ?'?([^\s<>()@]+) ?@ ?([^\s<>()?,;']*\w)(?:\?\S*)?[ >)'.,;]*")
-UNWANTED = re.compile("mailto:|[\0-\x08\x0e-\x1b\x7f\xad\u200b\u200e\u200f\u202a-\u202e\u2060-\u2069\ufeff]", re.IGNORECASE)
+_NO_ADDRESS = re.compile(r"\W*(|x|n/?a|none|null|없음)\W*", re.IGNORECASE)
 
 
 @dataclass(eq=False)
@@ -40,97 +32,158 @@ class Row:
     doubt: str = ""  # Why it is invited only if staff select it.
 
 
+@dataclass
+class Sheet:
+    title: str
+    layout: Layout
+    is_only: bool
+
+    def place(self, number: int) -> str:
+        row = _("Row %(number)d") % {"number": number}
+        return row if self.is_only else f"{self.title}, {row}"
+
+
 def understand(sheets: dict[str, dict[int, list[str]]]) -> Iterator[Row]:
     """Yield a `Row` for each person in the rows of `spreadsheets.read`, and for each other row but those with headings."""
-    for title, sheet in sheets.items():
-        rows = {number: dict(enumerate(texts)) for number, raw in sheet.items() if any(texts := list(map(_clean, raw)))}
-        named = {number: _headings(cells) for number, cells in rows.items() if "@" not in "".join(cells.values())}
-        # Without headings the list begins at its first address. A file's only sheet may also have nothing but names.
-        first = min(rows.keys() - named.keys(), default=0 if len(sheets) == 1 else maxsize)
-        # A title or a member's role can look like one heading. So two win over one, and below an address a row needs two.
-        sure = {number: named[number].keys() - {"vague"} for number in named if len(named[number]) > (0 < first < number)}
-        start = max(sure, key=lambda at: (at < first and bool(sure[at] - {"nick"}), len(named[at]) > 1), default=first)
-        for top, end in pairwise([0, start, *(number for number in sure if number > start and len(sure[number]) > 1), maxsize]):
-            heading = rows[top] if top in sure else {}
-            table = {number: cells for number, cells in rows.items() if top <= number < end and cells != heading}
-            columns = _guess_columns(list(table.values()), named.get(top, {})) if top >= start else {}
-            for number, cells in table.items():
-                place = (f"{title}, " if len(sheets) > 1 else "") + _("Row %(number)d") % {"number": number}
-                yield from (_person(place, part, columns) for part in _split(cells, heading, columns))
+    for sheet in find_tables(sheets):
+        yield from rows_of(sheet, {})
 
 
-def _split(cells: dict[int, str], heading: dict[int, str], columns: dict[str, int]) -> list[dict[int, str]]:
-    """Return the cells of each person in a row. It has several below repeated headings, or if it is a list of recipients."""
-    if columns and not heading and all(MAILBOX.fullmatch(cell) for cell in cells.values() if cell):
-        return [{columns["email"]: cell} for cell in cells.values() if cell]
-    used = heading.keys() & columns.values()
-    shifts = [shift for shift in heading if shift and used and all(heading.get(at + shift) == heading[at] for at in used)]
-    edges = pairwise([0, *(min(used) + shift for shift in shifts), len(cells)])
-    parts = [{at - by: cells.get(at, "") for at in range(*edge)} for by, edge in zip([0, *shifts], edges, strict=True)]
-    return [part for part in parts if re.search(r"[^\W\d]", "".join(part.values()))] or [cells]
+def find_tables(sheets: dict[str, dict[int, list[str]]]) -> list[Sheet]:
+    is_only = len(sheets) == 1
+    return [Sheet(title, tables.find(rows, is_only_sheet=is_only), is_only) for title, rows in sheets.items()]
 
 
-def _clean(cell: str) -> str:
-    return " ".join(UNWANTED.sub("", unicodedata.normalize("NFKC", cell)).split())  # NFKC composes Hangul and narrows ＠.
+def rows_of(sheet: Sheet, choices: dict[int, Choice], file_name: str = "") -> Iterator[Row]:
+    """Yield the rows of one sheet. `choices` has the columns that staff have chosen, by `Table.number`."""
+    # Mailchimp, for one, exports the people who have left as a file of their own.
+    sheet_title = next(filter(exclusions.excludes, (sheet.title, PurePath(file_name).stem)), "")
+    section_title = ""
+    for line in sheet.layout.preamble:
+        if exclusions.excludes(line.text):
+            section_title = line.text
+        yield Row(sheet.place(line.number), line.text, "", _("Not below a heading such as Name"))
+    for table in sheet.layout.tables:
+        columns = choices.get(table.number, Choice()).applied_to(detect(table))
+        for line in table.lines:
+            section_title = exclusions.title_after(line, section_title)
+            row = _person(sheet.place(line.number), line, columns)
+            row.doubt = _doubt(line, columns, sheet_title or section_title)
+            yield row
 
 
-def _headings(cells: dict[int, str]) -> dict[str, int]:
-    """Return the first column for each kind of heading that this row has. `Email` wins over `Email (parent)`."""
-    words = {column: re.sub(r"(?<=.)[(\[/].*|[\W_]", "", cell.lower()) for column, cell in cells.items() if cell}
-    ranked = sorted(words, key=lambda column: (bool(re.search(r".[(\[/]", cells[column])), column), reverse=True)
-    return {kind: column for column in ranked for kind in HEADINGS if re.fullmatch(HEADINGS[kind], words[column])}
-
-
-def _guess_columns(rows: list[dict[int, str]], named: dict[str, int]) -> dict[str, int]:
-    """Add what the headings do not tell: the column with the most addresses, and the first one with mostly different names."""
-    addresses = Counter(column for cells in rows for column, cell in cells.items() if MAILBOX.fullmatch(cell))
-    headed = named.get("email", named.get("vague", -1))
-    is_right = headed in addresses or ("email" in named and len(named) > 1)  # A single heading may be a title.
-    columns = named | {"email": headed if is_right else max(addresses, key=addresses.__getitem__, default=-1), "vague": -1}
-    if named.keys() - {"email", "vague"}:
-        return columns
-    names = Counter(column for column, cell in {pair for cells in rows for pair in cells.items()} if NAME.fullmatch(cell))
-    name = min((column for column in names if 2 * names[column] >= len(rows)), default=-1)
-    # A name may have two columns. A Korean surname is one syllable. Any other must mostly differ, unlike a role.
-    korean, western = "[가-힣]\t[가-힣]{1,2}", r"[^가-힣]{2,}\t[^\s가-힣]+" if 2 * names[name + 1] > len(rows) else "$"
-    for last, first, pattern in ((name - 1, name, korean), (name, name + 1, korean), (name + 1, name, western)):
-        if 2 * sum(bool(re.fullmatch(pattern, f"{cells.get(last, '')}\t{cells.get(first, '')}")) for cells in rows) > len(rows):
-            return columns | {"last": last, "first": first}
-    return columns | {"guess": name}
-
-
-def _person(place: str, cells: dict[int, str], columns: dict[str, int]) -> Row:
-    """Return the person in these cells, or else all their text and the reason. `columns` is empty above the list."""
-    cell = defaultdict(str, {kind: cells.get(column, "") for kind, column in columns.items()})
-    given, family = (cell["first"] or cell["name"], cell["last"]) if cell["last"] else (cell["name"] or cell["first"], "")
-    joined = family + given if re.fullmatch("[가-힣]+", family + given) else f"{given} {family}".strip()
-    mailbox, text = MAILBOX.fullmatch(cell["email"]), " ".join(cells.values()).strip()
-    beside, email = ((mailbox[1] or "").strip(" <(\"'"), f"{mailbox[2]}@{mailbox[3].lower()}") if mailbox else ("", "")
-    name = next((name for name in (cell["full"], joined, cell["nick"], beside, cell["guess"]) if name and "@" not in name), "")
-    if re.fullmatch(r"(?i)\W*(|x|n/?a|none|null|없음)\W*", cell["email"]) and not any(map(MAILBOX.fullmatch, cells.values())):
-        problem = "" if NAME.fullmatch(name) else _("No name and no address")
-    else:
-        is_valid = mailbox and validate_email.user_regex.match(mailbox[2]) and validate_email.validate_domain_part(mailbox[3])
-        problem = (
-            "" if is_valid and len(email) <= EMAIL_MAX else _("The e-mail column needs one address, such as name@example.org")
-        )
+def _person(place: str, line: Line, columns: Columns) -> Row:
+    """Return the person in a line, or else all its text and the reason."""
+    mailbox = cells.mailbox_in(line.cell(columns.email))
+    name = columns.names.name_in(line)
+    if mailbox and mailbox.name and (columns.names.is_guess or not name):
+        name = mailbox.name
+    problem = _problem(line, columns, name, mailbox)
     if problem:
-        return Row(place, text, "", problem if columns else _("Not below a heading such as Name"))
-    others = (word for column in cells.keys() - {columns["email"]} for word in cells[column].split() if "@" in word[1:-1])
-    return Row(place, name[:NOTE_MAX], email, "", " ".join(word for word in others if word.lower() != email.lower()))
+        return Row(place, line.text, "", problem)
+    email = mailbox.address if mailbox else ""
+    return Row(place, name[:NOTE_MAX], email, "", unused=_other_addresses(line, columns, email))
+
+
+def _problem(line: Line, columns: Columns, name: str, mailbox: cells.Mailbox | None) -> str:
+    address_text = line.text if columns.email is None else line.cell(columns.email)
+    if cells.NO_RESULT in name.split() + address_text.split():
+        return _("A formula has no stored result. Open the file in a spreadsheet program, and save it again")
+    if mailbox and mailbox.is_valid:
+        return ""
+    if not _is_without_address(line, columns):
+        return _("The e-mail column needs one address, such as name@example.org")
+    if not cells.NAME.fullmatch(name):
+        return _("No name and no address")
+    return ""
+
+
+def _is_without_address(line: Line, columns: Columns) -> bool:
+    """Return whether the person has no address, as opposed to a mistyped one, or one that has slipped into another column."""
+    if columns.email == NO_COLUMN:
+        return True
+    if not _NO_ADDRESS.fullmatch(line.cell(columns.email)):
+        return False
+    return not any(cells.mailbox_in(text) for text in line.cells.values())
+
+
+def _other_addresses(line: Line, columns: Columns, email: str) -> str:
+    other_cells = " ".join(text for column, text in line.cells.items() if column != columns.email)
+    addresses = [word for word in other_cells.split() if "@" in word[1:-1]]
+    return " ".join(address for address in addresses if address.lower() != email.lower())
+
+
+def _doubt(line: Line, columns: Columns, excluding_title: str) -> str:
+    """Return why this person is not preselected, or ""."""
+    if line.is_hidden:
+        return _("Hidden or filtered out in the file")
+    if line.struck_columns & {columns.email, *columns.names.used()}:
+        return _("Struck out in the file")
+    if excluding_title:
+        return _("Listed under “%(title)s”") % {"title": excluding_title}
+    excluding_cell = exclusions.excluding_cell(line, columns.status)
+    if excluding_cell:
+        return _("The file says “%(text)s”") % {"text": excluding_cell}
+    if columns.is_email_unclear:
+        return _("The address may be somebody else’s")
+    return ""
 
 
 def check(rows: list[Row]) -> list[Row]:
     """Mark duplicates, members and invited people, and return the rest. A name identifies only somebody without an address."""
-    invited = admission.unused().exclude(delivery="").values_list("email", "note")
-    members = User.objects.values_list("email", "name", "invitation_note")
-    known = {fold(text): _("Already invited") for texts in invited for text in texts if text}
-    known |= {fold(text): _("Already a member") for texts in members for text in texts if text}
-    earlier, room = dict[str, str](), OPEN_MAX - len(invited)
-    for row in sorted((row for row in rows if not row.problem), key=lambda row: not row.email):
-        key = fold(row.email or row.name)
-        row.problem = earlier.get(key) or known.get(key) or ("" if room > 0 else _("Too many invitations are unused"))
-        row.doubt = _("Somebody with this name is a member or invited") if fold(row.name) in known else ""
-        room -= not row.problem
-        earlier = dict.fromkeys((key, fold(row.name)), _("Duplicate (%(place)s)") % {"place": row.place}) | earlier
+    # Of duplicates the first one stays, and the last people may find no room. So the best rows go first.
+    people = sorted(_without_problem(rows), key=lambda row: (not row.email, bool(row.doubt)))
+    invited = list(admission.unused().exclude(delivery="").values_list("email", "note"))
+    _share_doubts(people)
+    _mark_known(people, invited)
+    _mark_duplicates(people)
+    room = max(0, OPEN_MAX - len(invited))
+    preselected_first = sorted(_without_problem(people), key=lambda row: bool(row.doubt))
+    for row in preselected_first[room:]:
+        row.problem = _("Too many invitations are unused")
+    return _without_problem(rows)
+
+
+def _without_problem(rows: list[Row]) -> list[Row]:
     return [row for row in rows if not row.problem]
+
+
+def _key(name_or_address: str) -> str:
+    return fold(in_spoken_order(name_or_address))
+
+
+def _identity(row: Row) -> str:
+    return _key(row.email or row.name)
+
+
+def _share_doubts(people: list[Row]) -> None:
+    """Doubt all rows of a person if one is doubted: somebody on the sheet of banned people may still be on the main one."""
+    doubted = {_identity(row): row for row in people if row.doubt}
+    for row in people:
+        other = doubted.get(_identity(row)) or doubted.get(_key(row.name))
+        if other and not row.doubt:
+            row.doubt = f"{other.doubt} ({other.place})"
+
+
+def _mark_known(people: list[Row], invited: list[tuple[str, str]]) -> None:
+    members = User.objects.values_list("email", "name", "invitation_note")
+    member_keys = {_key(text) for texts in members for text in texts if text}
+    invited_keys = {_key(text) for texts in invited for text in texts if text}
+    known_keys = member_keys | invited_keys
+    for row in people:
+        if _identity(row) in member_keys:
+            row.problem = _("Already a member")
+        elif _identity(row) in invited_keys:
+            row.problem = _("Already invited")
+        elif _key(row.name) in known_keys and not row.doubt:
+            row.doubt = _("Somebody with this name is a member or invited")
+
+
+def _mark_duplicates(people: list[Row]) -> None:
+    first_places: dict[str, str] = {}
+    for row in people:
+        identity = _identity(row)
+        if identity in first_places:
+            row.problem = _("Duplicate (%(place)s)") % {"place": first_places[identity]}
+        first_places.setdefault(identity, row.place)
+        first_places.setdefault(_key(row.name), row.place)

@@ -27,4 +27,6 @@ function keepChanges(form, notice) {
   for (const type of ["submit", "reset"]) form.addEventListener(type, () => (sessionStorage.removeItem(key), notice.remove()));
 }
 const notSaved = document.getElementById("not-saved")?.content.firstElementChild;
-if (notSaved) document.querySelectorAll("main form[method=post]").forEach((form) => keepChanges(form, notSaved.cloneNode(true)));
+// A member list's preview opts out, because the ticks of one list would be restored for the people of another.
+const formsWithDrafts = document.querySelectorAll("main form[method=post]:not([data-no-draft])");
+if (notSaved) formsWithDrafts.forEach((form) => keepChanges(form, notSaved.cloneNode(true)));
