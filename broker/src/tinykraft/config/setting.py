@@ -101,9 +101,13 @@ class Setting:
                 return str(int(text))
             if self.type == "double" and not _DOUBLE.fullmatch(text):
                 return str(float(text))
-        parts = [part.strip(_SPACES) for part in text.split(",")] if self.type == "list" else []
-        if any(part != part.strip() or not (part or self.skips_empty) for part in parts):
-            return ",".join(part.strip() for part in parts if part.strip())
+        if self.type != "list":
+            return text
+        parts = [part.strip(_SPACES) for part in text.split(",")]
+        stripped = [part.strip() for part in parts]  # Python also strips Unicode's other spaces.
+        keeps_an_empty_part = "" in parts and not self.skips_empty
+        if stripped != parts or keeps_an_empty_part:
+            return ",".join(part for part in stripped if part)
         return text
 
     def parse_given(self, text: str) -> Any:

@@ -105,13 +105,19 @@ class Parent:
 
     def _supervise(self) -> int | None:
         """Reap the child, and start it if it should run. Return an exit status if the container should exit."""
-        if self._child is not None and (code := self._child.poll()) is not None:
+        if self._child is not None:
+            code = self._child.poll()
+            if code is None:
+                return None
             if self._is_stopping or not self._is_ended_by_drill:
                 return code if code >= 0 else 128 - code  # Docker reports the death by signal N as 128 + N.
-            self._child, self._is_ended_by_drill = None, False
-        if self._child is None and self._is_stopping:
+            self._child = None
+            self._is_ended_by_drill = False
+        if self._is_stopping:
             return 0
-        if self._child is None and not self._is_leased(HOLD) and (self._is_leased(START) or not self._on_demand):
+        if self._is_leased(HOLD):
+            return None
+        if self._is_leased(START) or not self._on_demand:
             self._child = subprocess.Popen(self._command, stderr=self._log_writer)
         return None
 

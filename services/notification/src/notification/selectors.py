@@ -101,14 +101,18 @@ def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
 
 def unread_totals(member_ids: list[int]) -> list[tuple[int, int | None, int]]:
     """Return the notifications of `unread` in groups: the recipient, the post's id if they are about it, and the unseen count."""
-    scope, sql = lease.scope(MEMBERS), _UNREAD_TOTALS.format(plain_sql.places(member_ids))
+    scope = lease.scope(MEMBERS)
+    sql = _UNREAD_TOTALS.format(plain_sql.places(member_ids))
     groups = plain_sql.rows(sql, *member_ids, *map(str, _INDEPENDENT_KINDS))
     readable_ids = scope.readable(article_id for _, kind, article_id, _, _ in groups if kind not in _INDEPENDENT_KINDS)
-    return [
-        (member_id, None if kind in _INDEPENDENT_KINDS else article_id, unseen)
-        for member_id, kind, article_id, is_staff, unseen in groups
-        if is_staff or kind == Kind.DECISION or (kind not in OF_STAFF and article_id in readable_ids)
-    ]
+    totals = []
+    for member_id, kind, article_id, is_staff, unseen in groups:
+        is_always_shown = is_staff or kind == Kind.DECISION
+        is_readable_by_members = kind not in OF_STAFF and article_id in readable_ids
+        if is_always_shown or is_readable_by_members:
+            post_id = None if kind in _INDEPENDENT_KINDS else article_id
+            totals.append((member_id, post_id, unseen))
+    return totals
 
 
 def unseen_count_up_to(member_id: int, limit: int) -> int:

@@ -28,12 +28,15 @@ def supervise(start: Start, *, watch_stdin: bool) -> NoReturn:
         signal.signal(number, lambda number, _: reasons.append(f"it got {signal.Signals(number).name}"))
     directory = Path(tempfile.mkdtemp(prefix="tinykraft-test-cluster-")).absolute()
     # With a hidden console of its own, the second process gets no Ctrl-C, and survives when the user's console is closed.
-    command, flags = [sys.executable, "-P", "-m", __name__, str(directory)], subprocess.CREATE_NO_WINDOW
+    flags = subprocess.CREATE_NO_WINDOW
+    command = [sys.executable, "-P", "-m", __name__, str(directory)]
     _remover = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=sys.stdout, cwd=directory.parent, creationflags=flags)
     stdin = Input(STDIN if watch_stdin else os.pipe()[0])  # A pipe whose other end stays open never ends.
     only_start = stdin.read(POLL_S) == b""
     started = ThreadPoolExecutor().submit(start, directory)
-    while not reasons and not (started.done() and (only_start or not started.result())):
+    while not reasons:
+        if started.done() and (only_start or not started.result()):
+            break  # Starting was all that was asked for, or it has failed.
         if only_start:
             wait([started], POLL_S)
         elif stdin.read(POLL_S) == b"":
@@ -41,8 +44,10 @@ def supervise(start: Start, *, watch_stdin: bool) -> NoReturn:
     children.kill_all()
     with suppress(OSError):  # If a node is just being started, the second process finishes this.
         remove_directory(directory)
-    if has_succeeded := bool(reasons) or started.result():
-        say(f"ended, because {(reasons or [EMPTY_INPUT])[0]}")
+    has_succeeded = bool(reasons) or started.result()
+    if has_succeeded:
+        reason = reasons[0] if reasons else EMPTY_INPUT
+        say(f"ended, because {reason}")
     os._exit(0 if has_succeeded else 1)
 
 

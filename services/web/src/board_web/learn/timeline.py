@@ -60,15 +60,24 @@ def timelines(steps: Iterable[Json], language: str) -> list[Timeline]:
 
 
 def _timeline(caption: str, events: Sequence[Json]) -> Timeline:
-    lanes = sorted({_lane(event) for event in events}, key=lambda lane: (list(Role).index(Role(lane[0])), lane[1]))
+    lanes = sorted({_lane(event) for event in events}, key=_lane_order)
     in_order = sorted(events, key=lambda event: event["seconds"])
-    rows = list(_rows(lanes, [event for event in in_order if "count" not in event]))
+    counts = [event for event in in_order if "count" in event]
+    changes = [event for event in in_order if "count" not in event]
+    rows = list(_rows(lanes, changes))
     for row, following in pairwise(rows):
-        if (seconds := following.seconds - row.seconds) >= LONG_SECONDS:
+        seconds = following.seconds - row.seconds
+        if seconds >= LONG_SECONDS:
             row.lasts = seconds
     if rows:
-        _add_counts(rows, [event for event in in_order if "count" in event])
-    return Timeline(caption, [(ROLES[Role(role)], name) for role, name in lanes], rows)
+        _add_counts(rows, counts)
+    headings = [(ROLES[Role(role)], name) for role, name in lanes]
+    return Timeline(caption, headings, rows)
+
+
+def _lane_order(lane: LaneKey) -> tuple[int, str]:
+    role, name = lane
+    return list(Role).index(Role(role)), name
 
 
 def _lane(event: Json) -> LaneKey:
