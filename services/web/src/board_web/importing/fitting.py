@@ -22,8 +22,8 @@ LOOKAHEAD = 10_000  # How far behind a cut the end of a link is looked for.
 _UNBREAKABLE = re.compile(
     r"""
     \\.                                                         # An escaped character.
-    | !? \[ (?: \\. | [^][\\] | \[ [^][]*+ \] ){0,2000}+ \]     # A link or picture. Its label may hold a picture,
-      \( (?: [^()\n] | \( [^()\n]*+ \) )*+ (?: \) | \Z )        # and its URL may hold parentheses.
+    | !? \[ (?: \\. | [^][\\] | \[ [^][]*+ \] ){0,2000} \]      # A link or picture. Its label may hold a picture,
+      \( (?: [^()\n] | \( [^()\n]*+ \) )* \)?                   # and its URL parentheses.
     | <? (?: https?:// | mailto: | www\. ) \S++                 # A bare URL.
     | (?<!`) (?P<ticks>`++) .{1,1000}? (?P=ticks)               # Inline code.
     | (?<!~) ~~ [^~\s] [^~]*+ ~~                                # Struck words, which would otherwise read as valid.
@@ -78,6 +78,8 @@ def _read(markdown: str, limit: int) -> list[_Passage]:
             continue
         depth = min(line.depth, DEPTH_MAX)
         if read_at_depth[depth] > read_max:
+            if depth == 0:
+                continue  # The text will end long before this line.
             if not passages[-1].is_gap:
                 passages.append(_Passage(depth, is_cut=True))
             continue
@@ -85,8 +87,9 @@ def _read(markdown: str, limit: int) -> list[_Passage]:
             passages.append(_Passage(depth))
         elif blank_line is not None:
             passages[-1].lines.append(blank_line)
-        passages[-1].lines.append(line.text[:read_max])
-        read_at_depth[depth] += len(line.text) + 1
+        text = line.text.rstrip()[:read_max]
+        passages[-1].lines.append(text)
+        read_at_depth[depth] += len(text) + 1
         blank_line = None
     return passages
 

@@ -8,26 +8,32 @@ Line breaks do not matter, because mail programs wrap quoted lines anew. To add 
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cache
+from itertools import groupby
 
-from board_web.importing.markdown_lines import Line, lines_of
+from board_web.importing.markdown_lines import QUOTED, Line, lines_of
 
 TEXT_MAX = 1_000_000  # A longer text keeps its footers. Nearly all of it will be cut anyway.
 FOOTER_MAX = 1500  # The characters of a learned footer.
 FOOTER_LINES_MAX = 15
-FOOTER_WORDS_MIN = 4
+FOOTER_WORDS_MIN = 5  # More than in "Sent from my phone".
+FIRST_LINE_WORDS_MIN = 3  # More than in "Best regards".
 ENDINGS_MAX = 5000  # With more endings in memory, the rarer half is forgotten.
-LEARNED_MAX = 20
+LEARNED_MAX = 50
+NEARLY_ALL = 0.9
 SENDERS_MIN = 3  # An ending with fewer senders may be a personal signature.
 
 # In these regular expressions a space stands for any white space, and the words in capitals for _PLACEHOLDERS.
 _STANDARD_FOOTERS = (
     # Mailman 2 and 3.
-    r"DIVIDER NAME mailing list(?: ADDRESS)? (?=\S*/listinfo)URL",
-    r"NAME mailing list -- ADDRESS To unsubscribe send an email to ADDRESS"
-    r"(?: (?=\S*/(?:mailman3|postorius)/)URL)?(?: Message archived at URL)?(?: Code of Conduct: URL)?(?: Member address: ADDRESS)?",
+    r"NAME mailing list ADDRESS (?=\S*/listinfo)URL",
+    r"NAME mailing list -- ?ADDRESS To unsubscribe send an email to ?ADDRESS"
+    r"(?: (?=\S*/(?:mailman3|postorius)/)URL)?(?: Message archived at URL)?"
+    r"(?: Code of Conduct: URL)?(?: Member address: ADDRESS)?",
     # Google Groups.
     r"You received this message because you are subscribed to (?:a topic in )?the Google Groups \"[^\"]{1,100}\" group\."
-    r"(?: To unsubscribe from this group(?: and stop receiving emails from it| and all its topics)?, send (?:an )?email to ADDRESS"
+    r"(?: To unsubscribe from this group(?: and stop receiving emails from it| and all its topics)?,"
+    r" send (?:an )?email to ADDRESS"
     r"| To unsubscribe from this topic, visit URL"
     r"| To post to this group, send (?:an )?email to ADDRESS"
     r"| To view this discussion(?: on the web)?,? visit URL"
@@ -35,33 +41,50 @@ _STANDARD_FOOTERS = (
     r"| For more options, visit(?: this group at)? URL)*",
     # Groups.io.
     r"(?:Groups\.io )?Links: You receive all messages sent to this group\."
-    r"(?: View/Reply Online \(#\d+\): URL| Mute (?:This Topic|#\S+): ?URL| Group Owner: ADDRESS| Unsubscribe: URL(?: \[ ?ADDRESS)?)*",
+    r"(?: View/Reply Online \(#\d+\): URL| Mute (?:This Topic|#\S+): ?URL| Group Owner: ADDRESS"
+    r"| Unsubscribe: URL(?: \[ ?ADDRESS)?)*",
+    # Groups.io in HTML, where only the labels of the links show.
+    r"(?:Groups\.io )?Links: You receive all messages sent to this group\. View/Reply Online \(#\d+\)"
+    r"(?:(?: \|)? (?:Reply [Tt]o (?:Group|Sender)|Mute (?:This Topic|#\S+)|New Topic|Your Subscription|Contact Group Owner))*"
+    r" \| Unsubscribe(?: \[ ?ADDRESS)?",
     # ezmlm.
     r"To unsubscribe, e-mail: ADDRESS For additional commands, e-mail: ADDRESS",
     # Majordomo.
     r"To unsubscribe from this list: send the line \"unsubscribe NAME\" in the body of a message to ADDRESS"
     r"(?: More majordomo info at URL)?",
 )
+_TARGETS = "(?#targets)"  # Where a pattern allows _REPEATED_TARGET. It is short, because thousands of patterns are counted.
 _PLACEHOLDERS = {
-    "DIVIDER": r"[-_=~.,+]{2,}+",
     "NAME": r"\S{1,80}",
-    "ADDRESS": r"(?:\S{1,200}?@\S{1,200}+|\S{1,200}+ at \S{1,200}+)(?: \.)?",  # Pipermail writes " at ".
-    "URL": r"<?https?://\S++(?: \.)?",
+    "ADDRESS": r"(?:[^\s@]{1,200}+@\S{1,400}+|\S{1,200}+ at \S{1,200}+)" + _TARGETS + r"(?: \.)?",  # Pipermail writes " at ".
+    "URL": r"<?https?://\S++" + _TARGETS + r"(?: \.)?",
 }
-_DIVIDER = re.compile(_PLACEHOLDERS["DIVIDER"])
+_DIVIDER = re.compile(r"[-_=~+─━—][-_=~+─━—.,]++")
 # When mail programs turn HTML into text, they repeat each link's target in angle brackets.
-_REPEATED_TARGET = r"(?:\s*+<(?:mailto:|https?://)[^<>]{1,1000}+>\.?)*"
+_REPEATED_TARGET = r"""(?x:
+    \x20? <https?:// [^<>]{1,1000}+ > \.?
+    # On the next line, any other link may be the author's.
+    | \s? < (?= mailto: | [^<>\s]{0,200} (?:groups\.google\.com|/listinfo) ) [^<>]{1,1000}+ >++ (?:\s?\.)?
+)"""
 _URL = re.compile(r"<?https?://(?P<host>[^/\s>]*)\S*")
 _ABOUT_A_LIST = re.compile(
-    r"unsubscribe|mailing.?list|listinfo|abmelden|désabonne|désinscri|수신\s?거부|구독\s?(?:취소|해지)", re.IGNORECASE
+    r"subscri|mailing.?list|listinfo|leave th\w+ (?:list|group)|abmelden|désabonne|désinscri|수신 ?거부|구독", re.IGNORECASE
 )
 
-Ending = tuple[str, ...]  # The patterns of a mail's last lines with words.
+
+@dataclass(frozen=True)
+class _Ending:
+    """The last lines of a mail."""
+
+    patterns: tuple[str, ...]  # One for each line with words.
+    is_unmistakable: bool  # It has a divider above it, and speaks of a list.
+
+    def is_tail_of(self, other: "_Ending") -> bool:
+        return len(self.patterns) < len(other.patterns) and other.patterns[-len(self.patterns) :] == self.patterns
 
 
 @dataclass
 class _Tally:
-    is_delimited: bool  # The ending begins with a divider.
     mails: int = 0
     senders: set[int] = field(default_factory=set)  # The hashes of the first SENDERS_MIN.
 
@@ -71,114 +94,138 @@ class Footers:
 
     def __init__(self) -> None:
         self._mails = 0
-        self._endings: dict[Ending, _Tally] = {}
-        self._patterns: list[re.Pattern[str]] = []
+        self._tallies: dict[_Ending, _Tally] = {}
+        self._patterns: list[re.Pattern[str]] = []  # Compiled by the first `remove`.
 
     def learn(self, markdown: str, sender: str) -> None:
         """Count the ways in which this mail's end could be a footer."""
         self._mails += 1
         self._patterns = []
-        for lines in _possible_footers(markdown):
-            ending = tuple(_pattern_of(line) for line in lines)
-            tally = self._endings.setdefault(ending, _Tally(is_delimited=_is_divider(lines[0])))
+        tail = markdown[-FOOTER_MAX:]
+        above_standard_footer = _remove(tail, _standard_patterns())  # A club's own footer may precede its server's.
+        for ending in dict.fromkeys([*_endings_of(tail), *_endings_of(above_standard_footer)]):
+            tally = self._tallies.setdefault(ending, _Tally())
             tally.mails += 1
             if len(tally.senders) < SENDERS_MIN:
                 tally.senders.add(hash(sender))
-        if len(self._endings) > ENDINGS_MAX:
-            self._endings = dict(self._most_common()[: ENDINGS_MAX // 2])
+        if len(self._tallies) > ENDINGS_MAX:
+            self._tallies = {ending: self._tallies[ending] for ending in self._most_common()[: ENDINGS_MAX // 2]}
 
     def remove(self, markdown: str) -> str:
         """Return the text without its footers."""
         if len(markdown) > TEXT_MAX:
             return markdown
         if not self._patterns:
-            self._patterns = [*map(_compile_standard, _STANDARD_FOOTERS), *map(_compile, self._learned())]
-        lines = list(lines_of(markdown))
-        dropped = _footer_lines(lines, self._patterns)
-        return _without(lines, dropped) if dropped else markdown
+            self._patterns = _standard_patterns() + [_compile(" ".join(ending.patterns)) for ending in self._learned()]
+        return _remove(markdown, self._patterns)
 
-    def _most_common(self) -> list[tuple[Ending, _Tally]]:
-        newest_first = reversed(self._endings.items())  # So a footer that the list has just introduced is not forgotten.
-        return sorted(newest_first, key=lambda entry: entry[1].mails, reverse=True)
+    def _most_common(self) -> list[_Ending]:
+        newest_first = reversed(self._tallies)  # So a footer that the list has just introduced is not forgotten.
+        return sorted(newest_first, key=lambda ending: self._tallies[ending].mails, reverse=True)
 
-    def _learned(self) -> list[str]:
-        footers = []
-        for ending, tally in self._most_common():
-            pattern = " ".join(ending)
-            is_on_most_mails = tally.mails > self._mails / 2
-            # A list changes its footer over the years, so one that is unmistakable needs no majority.
-            is_unmistakable = tally.is_delimited and _ABOUT_A_LIST.search(pattern)
-            if len(tally.senders) >= SENDERS_MIN and (is_on_most_mails or is_unmistakable):
-                footers.append(pattern)
-        return footers[:LEARNED_MAX]
+    def _learned(self) -> list[_Ending]:
+        shared = [ending for ending in self._most_common() if self._is_shared(ending)][:LEARNED_MAX]
+        footers = [ending for ending in shared if not self._begins_with_a_signature(ending, shared)]
+        # A part of a footer is no footer: an author may write the same sentence.
+        return [ending for ending in footers if not any(ending.is_tail_of(other) for other in footers)]
+
+    def _is_shared(self, ending: _Ending) -> bool:
+        tally = self._tallies[ending]
+        is_on_most_mails = tally.mails > self._mails / 2
+        # A list changes its footer over the years, so one that is unmistakable needs no majority.
+        return len(tally.senders) >= SENDERS_MIN and (is_on_most_mails or ending.is_unmistakable)
+
+    def _begins_with_a_signature(self, ending: _Ending, shared: list[_Ending]) -> bool:
+        """Whether many mails have the ending's last lines without its first ones, which the list therefore has not added."""
+        mails = self._tallies[ending].mails
+        return any(other.is_tail_of(ending) and mails < NEARLY_ALL * self._tallies[other].mails for other in shared)
 
 
-def _possible_footers(markdown: str) -> Iterator[list[str]]:
-    """Yield the words of the mail's last lines, for each line at which a footer could begin."""
-    lines = list(lines_of(markdown[-FOOTER_MAX:]))[1:]  # The first line is the author's, or else incomplete.
-    ending: list[str] = []
+def _endings_of(markdown: str) -> Iterator[_Ending]:
+    """Yield what could be a footer: the lines below the last divider, or lines of the last paragraph."""
+    lines = list(lines_of(markdown))[1:]  # The first line is the author's, or else incomplete.
+    below: list[str] = []
+    is_last_paragraph = True
     for line in reversed(lines):
-        if line.depth or len(ending) >= FOOTER_LINES_MAX:
+        if line.depth or len(below) > FOOTER_LINES_MAX:
             return
         words = line.words()
-        if words:
-            ending = [words, *ending]
-        if _is_divider(words) and len(" ".join(ending).split()) >= FOOTER_WORDS_MIN:
-            yield ending
+        if not words:
+            is_last_paragraph = not below
+        elif not _DIVIDER.fullmatch(words):
+            below.insert(0, words)
+            if is_last_paragraph and _is_more_than_a_greeting(below):
+                yield _ending(below, has_divider=False)
+        elif below:
+            if len(" ".join(below).split()) >= FOOTER_WORDS_MIN or _is_more_than_a_greeting(below):
+                yield _ending(below, has_divider=True)
             return  # What is above the divider is the author's, even if everybody writes "Thanks".
-        if words and _names_a_list(words):
-            yield ending
 
 
-def _names_a_list(words: str) -> bool:
-    """Without a divider, only such a line begins a footer. A common greeting does not."""
-    return len(words.split()) >= FOOTER_WORDS_MIN and bool(_ABOUT_A_LIST.search(words) or _URL.search(words) or "@" in words)
+def _is_more_than_a_greeting(lines: list[str]) -> bool:
+    text = " ".join(lines)
+    if _ABOUT_A_LIST.search(lines[0]):
+        return True
+    return len(lines[0].split()) >= FIRST_LINE_WORDS_MIN and bool(_ABOUT_A_LIST.search(text) or _URL.search(text))
 
 
-def _is_divider(words: str) -> bool:
-    return bool(_DIVIDER.fullmatch(words))
+def _ending(lines: list[str], *, has_divider: bool) -> _Ending:
+    is_about_a_list = bool(_ABOUT_A_LIST.search(" ".join(lines)))
+    pattern_of = _variable_pattern if has_divider or is_about_a_list else re.escape
+    patterns = tuple(" ".join(pattern_of(word) for word in line.split()) for line in lines)
+    return _Ending(patterns, is_unmistakable=has_divider and is_about_a_list)
 
 
-def _pattern_of(line: str) -> str:
-    """Return a pattern for the line, in which the links, addresses and numbers may differ from mail to mail."""
-    if _is_divider(line):
-        return _PLACEHOLDERS["DIVIDER"]
+def _variable_pattern(word: str) -> str:
+    """Let a link's path, an address or a message's number differ from mail to mail."""
+    if url := _URL.fullmatch(word):
+        return rf"<?https?://{re.escape(url['host'])}\S*+{_TARGETS}"
+    if "@" in word:
+        return rf"[^\s@]*+@\S*+{_TARGETS}"
+    return re.sub(r"#\d+", r"#\\d++", re.escape(word))
+
+
+@cache
+def _standard_patterns() -> list[re.Pattern[str]]:
     patterns = []
-    for word in line.split():
-        if url := _URL.fullmatch(word):
-            patterns.append(rf"<?https?://{re.escape(url['host'])}\S*+{_REPEATED_TARGET}")
-        elif "@" in word:
-            patterns.append(rf"[^\s@]*+@\S*+{_REPEATED_TARGET}")
-        else:
-            patterns.append(re.sub(r"\d+", r"\\d++", re.escape(word)))
-    return " ".join(patterns)
-
-
-def _compile_standard(footer: str) -> re.Pattern[str]:
-    for name, pattern in _PLACEHOLDERS.items():
-        footer = footer.replace(name, pattern + _REPEATED_TARGET)
-    return _compile(footer)
+    for footer in _STANDARD_FOOTERS:
+        expanded = re.sub("|".join(_PLACEHOLDERS), lambda name: _PLACEHOLDERS[name[0]], footer)
+        patterns.append(_compile(expanded))
+    return patterns
 
 
 def _compile(footer: str) -> re.Pattern[str]:
-    words = footer.replace(" ?", r"\s?").replace(" ", r"\s")
-    return re.compile(f"^(?:{words})$", re.MULTILINE)
+    """Match whole lines, with any divider above them, and the same divider below."""
+    words = footer.replace(" ", r"\s").replace(_TARGETS, f"(?>{_REPEATED_TARGET}){{0,8}}")
+    return re.compile(rf"^(?:(?P<divider>{_DIVIDER.pattern})\s)?(?:{words})(?:\n(?P=divider))?$", re.MULTILINE)
 
 
-def _footer_lines(lines: list[Line], patterns: list[re.Pattern[str]]) -> set[int]:
-    """Return the numbers of the lines that belong to footers."""
-    words = {number: line.words() for number, line in enumerate(lines) if not line.is_code and line.words()}
+def _remove(markdown: str, patterns: list[re.Pattern[str]]) -> str:
+    lines = list(lines_of(markdown))
+    numbers = [number for number, line in enumerate(lines) if line.words()]
+    dropped: set[int] = set()
+    # Quoted and unquoted lines are searched apart, so that no quoted footer reaches into an answer.
+    for is_quoted, group in groupby(numbers, key=lambda number: lines[number].depth > 0):
+        words = {number: lines[number].words() for number in group if not lines[number].is_code}
+        for footer in _matching_lines(words, patterns):
+            has_divider = _DIVIDER.match(words[footer[0]])
+            # Elsewhere the author has pasted it, perhaps to tell somebody how to leave the list.
+            if is_quoted or has_divider or footer[-1] == numbers[-1]:
+                dropped.update(footer)
+    return _without(lines, dropped) if dropped else markdown
+
+
+def _matching_lines(words: dict[int, str], patterns: list[re.Pattern[str]]) -> Iterator[list[int]]:
+    """Yield the line numbers of each match. `words` has the words of each line by its number."""
     numbers = list(words)
     text = "\n".join(words.values())
-    dropped: set[int] = set()
     for pattern in patterns:
         row = 0
         position = 0
         for match in pattern.finditer(text):
             row += text.count("\n", position, match.start())
             position = match.start()
-            dropped.update(numbers[row : row + match[0].count("\n") + 1])
-    return dropped
+            yield numbers[row : row + match[0].count("\n") + 1]
 
 
 def _without(lines: list[Line], dropped: set[int]) -> str:
@@ -195,7 +242,7 @@ def _without(lines: list[Line], dropped: set[int]) -> str:
         elif not line.is_blank:
             if kept:
                 depth = min(kept[-1].depth, line.depth)
-                kept.append(Line(("> " * depth).rstrip(), "", depth))
+                kept.append(Line((QUOTED * depth).rstrip(), "", depth))
             kept.append(line)
             is_after_footer = False
     return "\n".join(line.text for line in kept)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 QUOTED = "> "
 _LINE = re.compile(
     r"""^
-    (?P<marks> (?: [ ]{0,3} > (?![^\s>]<) [ ]? )*+ )  # The emoticon >_< is no quotation.
+    (?P<marks> (?: [ ]{0,3} > (?![^\s>]<) [ ]? ){0,100} )  # The emoticon >_< is no quotation.
     (?P<content> .* )
     """,
     re.VERBOSE | re.MULTILINE,
@@ -44,7 +44,10 @@ class Line:
     def words(self) -> str:
         """Return roughly what a reader sees, so that a mail's plain text and its HTML give the same result."""
         labels = _LINK.sub(r"\g<label>", self.content)
-        return " ".join(labels.translate(_ESCAPES_AND_EMPHASIS).split())
+        words = " ".join(labels.translate(_ESCAPES_AND_EMPHASIS).split())
+        if not words and "*" in labels:  # A row of asterisks is a divider, not emphasis.
+            return "-" * labels.count("*")
+        return words.lstrip("> ")  # Some mail programs indent the marks of older quotations.
 
 
 def lines_of(markdown: str) -> Iterator[Line]:
