@@ -109,3 +109,21 @@ def test_one_click_quotes_a_comment(visitor, script):
         expect(box).to_have_value(re.compile(r"\)\n> 아이젠을 꼭 챙\n\n$"))
         user.page.locator("article").get_by_role("link", name="인용").click()
         expect(box).to_have_value(re.compile(rf"> \[{name}\]\(/a/\d+\)\n> .+\n\n$"))
+
+
+def test_a_long_quotation_unfolds_without_script_and_does_not_shift_a_selection(visitor):
+    user = visitor(width=360)
+    nested = "".join(f"{'> ' * depth}{depth}번째 질문입니다\n" for depth in range(1, 21))
+    path = user.write(f"글 {user.join()}")
+    user.page.get_by_label("댓글 쓰기").fill(f"{nested}\n아이젠을 꼭 챙기세요")
+    user.press("등록")
+    user.page.locator(".thread .prose > p").evaluate("p => getSelection().setBaseAndExtent(p.firstChild, 0, p.firstChild, 3)")
+    user.page.locator(".thread").get_by_role("link", name="인용").click()
+    expect(user.page.locator("textarea")).to_have_value(re.compile(r"\)\n> 아이젠\n\n$"))
+
+    page = visitor(script=False, width=360).open(path)
+    deepest = page.get_by_text("20번째 질문입니다")
+    expect(deepest).to_be_hidden()
+    page.locator(".quotation > summary").press("Enter")
+    expect(deepest).to_be_visible()
+    assert deepest.bounding_box()["width"] > 150

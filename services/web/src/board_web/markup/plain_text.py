@@ -110,6 +110,10 @@ class _Writer(HTMLParser):
     def handle_data(self, data: str) -> None:
         self._text += data
 
+    def close(self) -> None:
+        super().close()
+        self._flush()  # No end tag writes the text after the last block.
+
     def _flush(self) -> None:
         """Write the pending text. Its newlines are real line breaks, because the parser writes one after each `<br>`."""
         for line in filter(str.strip, self._text.split("\n")):

@@ -28,7 +28,7 @@ from board_web.accounts import admission
 from board_web.clients.reader import scope as reader_scope
 from board_web.clients.schemas import Article, Board, Comment
 from board_web.deployment import board_command
-from board_web.markup import direction
+from board_web.markup import direction, folding
 from board_web.markup import markdown as texts
 from board_web.memoize import memoized
 from board_web.moderation.views.boards import AUDIENCE_NAMES
@@ -364,6 +364,12 @@ def markdown(text: str, top_heading: int = 2) -> SafeString:
 def cacheable_markdown(text: str, top_heading: int) -> SafeString:
     """Like `markdown`, for a cached template. The output must still pass through `_with_links_and_cards`."""
     return texts.render(text, top_heading=top_heading)
+
+
+@register.filter
+def folded(html: SafeString) -> SafeString:
+    """Fold the long quotations in the output of `markdown` or `cacheable_markdown`."""
+    return folding.with_folded_quotations(html)
 
 
 @register.simple_tag

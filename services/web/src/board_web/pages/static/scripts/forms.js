@@ -61,15 +61,15 @@ addEventListener("click", (event) => {
   composer.scrollIntoView({ block: "nearest" });
 });
 
-// How many characters of the text precede a point, counted as in markup/quoting.py: no white space, and one for a picture or rule.
+// How many characters of the text precede a point, counted as in markup/rewriting.py: no white space, and one for a picture or rule.
 function countBefore(text, node, offset) {
   const range = new Range();
   range.selectNodeContents(text);
   // An end before the start collapses the range.
   if (range.comparePoint(node, offset) <= 0) range.setEnd(node, offset);
   const copy = range.cloneContents();
-  // The type and size on a file's card are not part of the text.
-  copy.querySelectorAll(".file .quiet").forEach((details) => details.remove());
+  // The type and size on a file's card, and the summary of a folded quotation, are not part of the text.
+  copy.querySelectorAll(".file .quiet, summary").forEach((details) => details.remove());
   return (copy.textContent.match(/[^\0- ]/gu)?.length ?? 0) + copy.querySelectorAll("img, hr").length;
 }
 

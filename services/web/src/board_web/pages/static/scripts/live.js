@@ -251,7 +251,9 @@ function insert(item) {
 
 // A comment that was edited, deleted, hidden or shown again. Its replies stay, and so does one that is being written.
 function change(known, item) {
-  const textOf = (comment) => [...comment.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map((part) => part.innerHTML).join();
+  // A quotation that the reader has unfolded is no change.
+  const htmlOf = (part) => part.innerHTML.replaceAll('<details class="quotation" open="">', '<details class="quotation">');
+  const textOf = (comment) => [...comment.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map(htmlOf).join();
   const body = (comment) => [...comment.querySelectorAll(":scope > details > :is(.prose, .by)")];
   if (textOf(known) === textOf(item)) return;
   known.querySelector(":scope > .by").replaceWith(document.importNode(item.querySelector(":scope > .by"), true));
