@@ -291,3 +291,25 @@ def test_second_concurrent_rebuild_is_rejected(kafka, topic, diary, store) -> No
 
 def _groups(kafka) -> set[str]:  # type: ignore[no-untyped-def]
     return {group.group_id for group in kafka.admin.list_consumer_groups().result(30).valid}
+
+
+def test_rebuild_that_loses_its_lock_after_filling_keeps_the_live_generation(
+    kafka, topic, name, diary, store, valkey_server, monkeypatch
+) -> None:
+    store.merge("article", "7", lambda _: Change({"events": ["live"]}))
+    with valkey_server.client() as client:
+        monkeypatch.setattr("servicekit.consuming.rebuild.require_complete", lambda *_: client.set(f"{name}:rebuild", "another"))
+        with pytest.raises(DependencyDown, match="lock"):
+            rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    assert store.documents("article", ["7"]) == [{"events": ["live"]}]
+
+
+def test_a_clean_up_that_has_lost_its_lock_keeps_the_next_rebuilds_generation(name, store, valkey_server) -> None:
+    with valkey_server.client() as client, store.rebuild_lock(60) as lock:
+        client.set(f"{name}:rebuild", "another")
+        building = store.next_generation()
+        building.merge("article", "7", lambda _: Change({"events": ["new"]}))
+        for clean_up in (store.clear_others, store.next_generation, building.clear):
+            with pytest.raises(DependencyDown, match="lock"):
+                clean_up(lock)
+    assert building.documents("article", ["7"]) == [{"events": ["new"]}]

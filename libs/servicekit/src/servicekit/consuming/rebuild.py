@@ -85,7 +85,7 @@ def rebuild(
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
             raise RebuildFailed("another rebuild is running")
-        new_store = live.next_generation()
+        new_store = live.next_generation(lock)
         try:
             filling = Filling(make_projection(new_store), progress, stop, lock.reacquire)
             result = filling.run(bootstrap_servers, topics)
@@ -95,12 +95,13 @@ def rebuild(
             # After a lost lock or a moved position, another rebuild may be writing to this generation, so do not clear it.
             if not isinstance(error, LockError | PositionMoved):
                 with suppress(DependencyDown):
-                    new_store.clear()  # An incomplete copy may use up the memory that the live one needs.
+                    new_store.clear(lock)  # An incomplete copy may use up the memory that the live one needs.
             if isinstance(error, TopicMissing | NewerVersion | PositionMoved):
                 raise RebuildFailed(str(error)) from error
             raise
+        lock.reacquire()  # This raises if the lock has expired. Another rebuild may then have emptied the new generation.
         new_store.swap()
-        live.clear_others()
+        live.clear_others(lock)
         return result
 
 
@@ -269,7 +270,7 @@ class Renewal:
         """Remove generations that a killed process has left behind."""
         with self._store.rebuild_lock(LOCK_SECONDS) as lock:
             if lock is not None:
-                self._store.clear_others()
+                self._store.clear_others(lock)
 
 
 def make_renewal() -> Renewal:

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import wraps
+from itertools import islice
 from typing import Any, TypeVar, cast
 
 from redis import Redis, RedisError, WatchError
@@ -460,10 +461,10 @@ class ProjectionStore:
                 with suppress(LockError):
                     lock.release()
 
-    def next_generation(self) -> "ProjectionStore":
+    def next_generation(self, lock: Lock | None = None) -> "ProjectionStore":
         """Return a store for the generation after the live one, cleared of what an aborted rebuild may have left."""
         new_store = self.generation(Generation(self._shape, self.live_generation().number + 1))
-        new_store.clear()
+        new_store.clear(lock)
         return new_store
 
     @_waits_for_eviction
@@ -475,27 +476,24 @@ class ProjectionStore:
             self._client.set(self._pointer, str(self._generation))
         return previous
 
-    def clear(self) -> None:
+    def clear(self, lock: Lock | None = None) -> None:
+        """Remove this store's generation. Raises DependencyDown, and deletes no more, once the rebuild `lock` is lost."""
         assert self._generation is not None
         with _guarded():
-            self._unlink(self._client.scan_iter(match=f"{self._name}:{self._generation}:*", count=DELETE_BATCH))
+            self._unlink(self._client.scan_iter(match=f"{self._name}:{self._generation}:*", count=DELETE_BATCH), lock)
 
-    def clear_others(self) -> None:
+    def clear_others(self, lock: Lock | None = None) -> None:
         """Remove every generation but the live one. Requires the rebuild lock, because another worker may be building one."""
         live = str(self.live_generation())
         with _guarded():
             keys = self._client.scan_iter(match=f"{self._name}:*", count=DELETE_BATCH)
             labels = ((key, key.removeprefix(f"{self._name}:").partition(":")[0]) for key in keys)
-            self._unlink(key for key, label in labels if label != live and LABEL.fullmatch(label))
+            self._unlink((key for key, label in labels if label != live and LABEL.fullmatch(label)), lock)
 
-    def _unlink(self, keys: Iterable[str]) -> None:
-        batch: list[str] = []
-        for key in keys:
-            batch.append(key)
-            if len(batch) >= DELETE_BATCH:
-                self._client.unlink(*batch)
-                batch.clear()
-        if batch:
+    def _unlink(self, keys: Iterator[str], lock: Lock | None) -> None:
+        while batch := list(islice(keys, DELETE_BATCH)):
+            if lock is not None:
+                lock.reacquire()  # This raises if the lock has expired, because the keys may then be another rebuild's.
             self._client.unlink(*batch)
 
     def generation(self, generation: Generation) -> "ProjectionStore":

@@ -31,9 +31,10 @@ class Pruning:
 
 def _remove(model: type[Model], field: str, cutoff: datetime, using: str | None) -> int:
     """Delete up to PRUNE_ROWS rows from before `cutoff`, and return their number."""
-    rows = model._default_manager.db_manager(using)
-    keys = list(rows.filter(**{f"{field}__lt": cutoff}).values_list("pk", flat=True)[:PRUNE_ROWS])
+    expired = model._default_manager.db_manager(using).filter(**{f"{field}__lt": cutoff})
+    keys = list(expired.values_list("pk", flat=True)[:PRUNE_ROWS])
     if not keys:
         return 0
     with write_lock(using):
-        return rows.filter(pk__in=keys).delete()[0]
+        # The DELETE repeats the condition, because a row may have been renewed during the wait for the lock.
+        return expired.filter(pk__in=keys).delete()[0]
