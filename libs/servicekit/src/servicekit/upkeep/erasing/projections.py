@@ -20,7 +20,7 @@ def clear_generations(began: datetime) -> None:
     def is_cleared() -> bool:
         with store.rebuild_lock(LOCK_SECONDS) as lock:
             if lock is not None:  # None while a rebuild holds the lock
-                store.clear_others()
+                store.clear_others(lock)
             return lock is not None
 
     try:
