@@ -136,3 +136,16 @@ def test_exactly_one_of_many_competing_processes_gets_the_lock(tmp_path: Path) -
         process.communicate()
         statuses.append(process.returncode)
     assert sorted(statuses) == [0, 3, 3, 3, 3, 3]
+
+
+def test_a_lock_file_that_has_replaced_the_stale_one_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = tmp_path / "lock"
+    path.write_text("stale")
+
+    def replace(*_: object) -> None:
+        path.unlink()
+        path.write_text("new")
+
+    monkeypatch.setattr(fcntl, "flock", replace)
+    lock._remove_if_free(path)
+    assert path.read_text() == "new"

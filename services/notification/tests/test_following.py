@@ -327,3 +327,14 @@ def test_ungrouped_selection_lists_each_comment_and_a_busy_post_displaces_no_oth
     causes = [f"comment:{board.comment(JUN, post)}" for post in (quiet, busy, busy, busy)]
     found = board.call_api(MINJI, "post", "notifications/selection", {"causes": causes, "folded": False})
     assert ([item["cause"] for item in found["items"]], found["unread"]) == (causes[:3], 4)
+
+
+def test_a_broadcast_that_is_restarted_after_it_was_read_is_not_deleted(board: Any) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    board.comment(CHULSU, post)
+    outdated = Broadcast.objects.latest("at")
+    restarted = Broadcast.objects.filter(pk=outdated.pk)
+    restarted.update(at=outdated.at + timedelta(seconds=1))
+    assert fan_out._advance(outdated, is_for_staff=False) == []
+    assert restarted.exists()

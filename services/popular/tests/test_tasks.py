@@ -151,3 +151,23 @@ def test_expected_document_equals_the_one_built_from_all_events(history: History
     answers = {"article": None if history.deleted else article_state(history), "comments": comment_count(history)}
     last = history.now.astimezone(SEOUL).date() + timedelta(days=days)
     assert Rules(SEOUL, lambda: last).expected(document, answers) == document
+
+
+def test_an_article_that_gets_a_comment_after_it_was_chosen_is_not_pruned(
+    client: Redis, feed: Feed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history = History("300")
+    kept = timedelta(days=projection.DAYS_KEPT)
+    feed.deliver(history.comment(NOON))
+    store = tasks.live_store()
+    merge = store.merge
+
+    def comment_and_merge(*arguments: Any) -> None:
+        feed.deliver(history.comment(NOON + kept))
+        merge(*arguments)
+
+    monkeypatch.setattr(store, "merge", comment_and_merge)
+    monkeypatch.setattr(tasks, "live_store", lambda: store)
+    monkeypatch.setattr(tasks, "today", lambda: DAY + kept)
+    tasks.prune()
+    assert len(history.events) == 2 and ":document:article:300" in contents(client, LIVE)

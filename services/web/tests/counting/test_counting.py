@@ -202,3 +202,13 @@ def test_imported_views_keep_their_times(database: Any, monkeypatch: pytest.Monk
     with pytest.raises(CommandError, match="nothing was imported: "):
         run()
     assert len(published()) == 2
+
+
+def test_a_slow_worker_does_not_drop_the_next_batch(client: Redis) -> None:
+    valkey.see(client, ARTICLE, "a")
+    first = valkey.take(client)
+    valkey.drop(client, first)
+    valkey.see(client, ARTICLE, "b")
+    second = valkey.take(client)
+    valkey.drop(client, first)
+    assert second is not None and valkey.take(client) == second

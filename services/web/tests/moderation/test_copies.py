@@ -28,6 +28,7 @@ from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 from django.db.models import F
 from django.utils import timezone
+from interleaving import just_before
 from page_visitor import PASSWORD, Visitor
 from photos import photo
 
@@ -298,3 +299,16 @@ def test_reports_of_earlier_releases_can_be_shown_and_dismissed(staff: Visitor, 
     dismiss(staff, post)
     assert "No reports" in staff.get("/mod").text and "No reports" in staff.get("/mod/closed").text
     assert Report.objects.count() == 2 and not erasing.needs_purge()
+
+
+def test_a_copy_that_is_needed_again_after_it_was_chosen_stays(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
+) -> None:
+    post = services.article(writer_id=author.id, content=INSULT)
+    report(member, post)
+    ReportedPicture.objects.create(text=ReportedText.objects.get(), picture_id="a", owner_id=author.id)
+    dismiss(staff, post)
+    time_passes(30)
+    with just_before("UPDATE", ReportedText, lambda: Report.objects.update(is_open=True)):
+        erasing.erase_expired()
+    assert ReportedText.objects.get().content == INSULT and ReportedPicture.objects.exists()

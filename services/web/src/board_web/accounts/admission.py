@@ -122,9 +122,20 @@ def unused() -> QuerySet[Invitation]:
 
 
 def revoke(invitation_id: int) -> None:
-    """Delete an invitation. For a personal one, an event about its creator tells the purge that there is something to erase."""
+    """Delete an invitation, whether or not it is still valid."""
+    _delete(Invitation.objects.filter(id=invitation_id))
+
+
+def delete_expired() -> None:
+    """Delete the expired invitations, except any that staff renew meanwhile."""
+    expired = Invitation.objects.filter(expires_at__lte=now())
+    for invitation_id in list(expired.values_list("id", flat=True)):
+        _delete(expired.filter(id=invitation_id))
+
+
+def _delete(row: QuerySet[Invitation]) -> None:
+    """For a personal invitation, an event about its creator tells the purge that there is something to erase."""
     with unit_of_work():
-        row = Invitation.objects.filter(id=invitation_id)
         if creator := User.objects.select_for_update().filter(id__in=row.exclude(delivery="").values("created_by")).first():
             creator.version += 1
             creator.save(update_fields=["version"])

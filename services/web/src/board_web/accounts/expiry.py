@@ -28,8 +28,7 @@ class Sweeper(LeaderPeriodic):
 def sweep() -> None:
     import_module(settings.SESSION_ENGINE).SessionStore.clear_expired()
     Attempts.objects.filter(ends_at__lte=now()).delete()
-    for invitation in Invitation.objects.filter(expires_at__lte=now()):
-        admission.revoke(invitation.id)
+    admission.delete_expired()
     # A worker that was killed while it mailed an invitation has stored no outcome.
     Invitation.objects.filter(delivery=Delivery.SENDING, due_at__lte=now()).update(delivery=Delivery.FAILED, due_at=None)
     revoking.forget_expired()

@@ -23,7 +23,8 @@ def erase_expired() -> None:
         pictures = ReportedPicture.objects.filter(text_id=text_id)
         released = list(pictures)
         with unit_of_work():
-            ReportedText.objects.filter(id=text_id).update(title="", content="", is_erased=True)
+            if not reports.expired_texts().filter(id=text_id).update(title="", content="", is_erased=True):
+                continue  # A report has come to need this copy since the list was read.
             pictures.delete()
         if released:  # All have the same owner. After an OSError here, the hourly sweep of pictures removes the files.
             remove_released(released[0].owner_id, {picture.picture_id for picture in released})
