@@ -45,6 +45,11 @@ def test_what_may_be_the_authors_own_is_not_marked(text: str) -> None:
     assert mark_quoted_mail(text) == text
 
 
+def test_an_empty_line_at_the_start_of_a_quotation_shows_no_mark() -> None:
+    html = render(mark_quoted_mail(markdown_of("Ann wrote:\n>\n> Bob wrote:\n>>\n>> Who?\n\nMe.")))
+    assert "&gt;" not in html and html.count("<blockquote>") == 2
+
+
 def test_a_mail_is_marked_beyond_the_part_that_is_searched(monkeypatch: pytest.MonkeyPatch) -> None:
     text = f"Booked.\n\n{HEADER}\n" + "\nWho books?" * 20
     expected = mark_quoted_mail(text)

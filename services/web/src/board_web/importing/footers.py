@@ -62,9 +62,9 @@ _PLACEHOLDERS = {
 _DIVIDER = re.compile(r"[-_=~+─━—][-_=~+─━—.,]++")
 # When mail programs turn HTML into text, they repeat each link's target in angle brackets.
 _REPEATED_TARGET = r"""(?x:
-    \x20? <https?:// [^<>]{1,1000}+ > \.?
+    \x20? <https?:// [^<>\s]{1,1000}+ >*+ \.?  # In a quotation of a quotation, the brackets are nested.
     # On the next line, any other link may be the author's.
-    | \s? < (?= mailto: | [^<>\s]{0,200} (?:groups\.google\.com|/listinfo) ) [^<>]{1,1000}+ >++ (?:\s?\.)?
+    | \s? < (?= mailto: | [^<>\s]{0,200} (?:groups\.google\.com|/listinfo) ) [^<>\s]{1,1000}+ >*+ (?:\s?\.)?
 )"""
 _URL = re.compile(r"<?https?://(?P<host>[^/\s>]*)\S*")
 _ABOUT_A_LIST = re.compile(
@@ -196,7 +196,7 @@ def _standard_patterns() -> list[re.Pattern[str]]:
 
 def _compile(footer: str) -> re.Pattern[str]:
     """Match whole lines, with any divider above them, and the same divider below."""
-    words = footer.replace(" ", r"\s").replace(_TARGETS, f"(?>{_REPEATED_TARGET}){{0,8}}")
+    words = footer.replace(" ", r"\s").replace(_TARGETS, f"(?>{_REPEATED_TARGET}){{0,32}}")
     return re.compile(rf"^(?:(?P<divider>{_DIVIDER.pattern})\s)?(?:{words})(?:\n(?P=divider))?$", re.MULTILINE)
 
 

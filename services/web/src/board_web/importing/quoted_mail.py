@@ -77,8 +77,9 @@ def mark_quoted_mail(markdown: str) -> str:
     lines = list(lines_of(markdown[:SEARCHED_MAX]))
     words = [_unquoted_words(line) for line in lines]
     starts = _starts_of_mails(words)
-    if not starts or not _is_only_history(lines, words, starts[0]):
-        return markdown
+    if starts and not _is_only_history(lines, words, starts[0]):
+        starts = []
+    _unquote_leading_blank_lines(lines)
     marked = []
     marks = ""
     for number, line in enumerate(lines):
@@ -87,6 +88,16 @@ def mark_quoted_mail(markdown: str) -> str:
         marked.append(marks + line.text)
     rest = markdown[SEARCHED_MAX:].replace("\n", f"\n{marks}")
     return "\n".join(marked) + rest
+
+
+def _unquote_leading_blank_lines(lines: list[Line]) -> None:
+    """Mail programs often begin a quotation with an empty line. On the page, its `>` would show as text."""
+    depth_above = 0
+    for line in lines[:-1]:  # The last line may continue beyond SEARCHED_MAX.
+        if line.is_blank and line.depth > depth_above:
+            line.depth = depth_above
+            line.text = QUOTED * depth_above
+        depth_above = line.depth
 
 
 def _unquoted_words(line: Line) -> str:
