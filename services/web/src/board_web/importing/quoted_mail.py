@@ -56,7 +56,7 @@ _BANNERS = {
     *("wiadomość oryginalna", "oryginalna wiadomość", "původní zpráva", "alkuperäinen viesti", "исходное сообщение"),
     *("원본 메시지", "원본 메일", "元のメッセージ", "原始邮件", "邮件原件", "原始郵件"),
 }
-_FIELD = re.compile(r"(?P<name>[^:：]{1,20})[:：]")
+_FIELD = re.compile(r"(?P<name>[^:：\d]{1,20})[:：]")
 # The line above a forwarded mail or an entry of a digest. Such a mail is the point of the message, not its history.
 _FORWARDED = re.compile(
     r"forwarded message|weitergeleitete|message transféré|mensaje reenviado|전달된 메|^message: \d+$", re.IGNORECASE
