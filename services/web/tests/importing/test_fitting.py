@@ -1,6 +1,5 @@
 """Tests how an import marks the earlier mail below a reply, and shortens a text to its limit."""
 
-
 import pytest
 from board_web.importing import quoted_mail
 from board_web.importing.fitting import GAP, Fitted, fit, mark_quoted_mail
