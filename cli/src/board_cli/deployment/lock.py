@@ -48,7 +48,8 @@ class Lock:
 def take(path: Path) -> Lock:
     """Lock `path` for this process. Raises Held if another process has the lock, and OSError if the file cannot be written."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    own_path = path.with_name(f"{path.name}.{os.getpid()}")
+    # The name is random, because processes in different containers can have the same id.
+    own_path = path.with_name(f"{path.name}.{os.urandom(8).hex()}")
     with contextlib.ExitStack() as undo:
         handle = undo.enter_context(own_path.open("w"))
         undo.callback(own_path.unlink, missing_ok=True)
