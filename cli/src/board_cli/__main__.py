@@ -249,6 +249,7 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     )
     backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
     backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
+    backup.add_argument("--nightly", action="store_true", help=argparse.SUPPRESS)  # Only the supervisor passes it.
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
     restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
     archive = add("import", "Add a mailing list's archive, or JSON Lines, to a board. After an interruption, run it again.")

@@ -32,6 +32,10 @@ ALIASES = {
     "board_cli.startup.prepare:name_cluster": "board_cli.startup.stores:name_cluster",
     "board_cli.supervisor.control:Control.interrupt_by(bell)": "wakeup",
     "board_cli.supervisor.http_server:Server.interrupt_by(bell)": "wakeup",
+    "board_cli.supervisor.nightly_backups:FREE_BYTES_MIN": "board_cli.upkeep.backups.retention:FREE_BYTES_MIN",
+    "board_cli.supervisor.nightly_backups:FREE_SHARE_MIN": "board_cli.upkeep.backups.retention:FREE_SHARE_MIN",
+    "board_cli.supervisor.nightly_backups:KEPT": "board_cli.upkeep.backups.retention:KEPT",
+    "board_cli.supervisor.nightly_backups:PATTERN": "board_cli.upkeep.backups.retention:PATTERN",
     "board_cli.upkeep.backups.places:sync": "board_cli.files:sync",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).

@@ -61,7 +61,7 @@ def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Drill
 def take_bare(layout: Layout) -> lock.Lock:
     """Take the drill lock without beginning a run. Raises what `take` does."""
     if Record(layout.data).is_running():  # A purge erases deleted data from all files, Kafka's too.
-        raise CliError("a purge is running, and needs the cluster to itself: wait until it has ended")
+        raise CliError("a backup or a purge is running, and needs the cluster to itself: wait until it has ended")
     if lock.holder(layout.drill_lock_file) is None:  # Checked first, because failing to take a held lock needs half a second.
         try:
             held = lock.take(layout.drill_lock_file)
