@@ -7,6 +7,7 @@ Times are seconds since the epoch. No command fails because its note cannot be w
 import json
 import os
 import time
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,8 @@ from board_cli.terminal import Terminal
 KEY_PREFIX = "board:note:"
 # In Kubernetes a CronJob purges, on a schedule unknown here. It is overdue after this time, as in deploy/monitoring/alerts.yml.
 CRON_JOB_SECONDS = 30 * 3600
+# A nightly backup that keeps failing renews its note within hours. An older note means that the backups were turned off.
+FAILURE_AGE_MAX_SECONDS = 24 * 3600
 
 
 def note_backup(data: Path, *, is_complete: bool) -> None:
@@ -25,6 +28,22 @@ def note_backup(data: Path, *, is_complete: bool) -> None:
 
 def note_failed_backup(data: Path, *, lacks_space: bool) -> None:
     _write(data, "failed-backup", {"at": time.time(), "lacks_space": lacks_space})
+
+
+def failed_backup_line(data: Path) -> str | None:
+    """Return a line for `status` if the nightly backup has failed, and no backup has succeeded since."""
+    failure = _read(data, "failed-backup")
+    if failure is None or not 0 <= time.time() - failure["at"] <= FAILURE_AGE_MAX_SECONDS:
+        return None
+    success = _read(data, "backup")
+    if success is not None and failure["at"] <= success["at"] <= time.time():
+        return None
+    if failure.get("lacks_space"):
+        advice = "its disk is too full; free some space, or set BOARD_BACKUPS to a directory on another disk"
+    else:
+        advice = f"{data / 'log/backup.log'} has the cause"
+    failed_at = datetime.fromtimestamp(failure["at"]).astimezone().isoformat(timespec="seconds")
+    return f"backup: the nightly one failed at {failed_at}, and is tried again after three hours: {advice}"
 
 
 def note_purge(data: Path) -> None:
@@ -36,6 +55,15 @@ def note_purge(data: Path) -> None:
         overdue_at = time.time() + CRON_JOB_SECONDS
     failed_at = history.tried_at if history.failures else 0
     _write(data, "purge", {"erased_until": history.erased_until, "failed_at": failed_at, "overdue_at": overdue_at})
+
+
+def _read(data: Path, name: str) -> dict[str, Any] | None:
+    """Return a backup's note from the data directory, or None if it is missing or damaged."""
+    try:
+        note = json.loads((data / "notes" / f"{name}.json").read_bytes())
+        return {**note, "at": float(note["at"])}
+    except (OSError, ValueError, TypeError, KeyError):
+        return None
 
 
 def _write(data: Path, name: str, note: dict[str, Any]) -> None:

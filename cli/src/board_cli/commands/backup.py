@@ -1,14 +1,16 @@
 """`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not.
 
 Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database, and web's also says which uploads its
-rows refer to. When they have ended, a "dumper" streams the uploads if they are in an S3 bucket.
+rows refer to. When they have ended, a "dumper" streams the uploads if they are in an S3 bucket. A file is read back before
+it gets its name. With `--nightly`, more of the disk stays free, and a lack of room has its own exit status.
 """
 
 import argparse
 import os
 import time
 from collections.abc import Generator, Iterator
-from contextlib import ExitStack, closing
+from contextlib import AbstractContextManager, ExitStack, closing, suppress
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -24,42 +26,101 @@ from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
-from board_cli.upkeep.backups import archive, databases, output, places
+from board_cli.upkeep.backups import archive, databases, output, places, purge_lock, retention
+from board_cli.upkeep.backups.exit_status import INCOMPLETE, NO_ROOM
 
 # Users' data exports are left out: they are kept for only a day, and could not be erased from a backup afterwards.
 EXPORTS = f"{archive.UPLOADS}/exports/"
-INCOMPLETE = 3  # The exit status when the archive was written and can be restored, but the storage has lost files.
 Members = Iterator[tuple[str, Iterator[bytes]]]  # The files of the ZIP archive: (name, chunks of content).
 
 
+@dataclass(frozen=True)
+class _MissingUploads:
+    """The uploads that the archive's rows refer to, and that it lacks."""
+
+    names: set[str]
+    is_loss: bool  # Whether the database still refers to one of them. Otherwise they were deleted during the backup.
+
+
 def run(arguments: argparse.Namespace) -> int:
-    layout, path = places.layout_of(arguments.data), arguments.file  # `path` is None for standard output.
-    terminal, began = Terminal(stderr=path is None), time.monotonic()
+    layout = places.layout_of(arguments.data)
+    path = arguments.file  # It is None for standard output.
+    is_nightly = getattr(arguments, "nightly", False)
+    terminal = Terminal(stderr=path is None)
+    began = time.monotonic()
     try:
-        _check_board(layout)
-        with working("writing the backup"), ExitStack() as stack:
-            write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
-            readers = stack.enter_context(databases.readers(layout, _owners(layout)))
-            progress = stack.enter_context(terminal.progress())
-            missing_uploads = set[str]()  # `_members` fills it, and `archive.write` then lists it in the archive's manifest.
-            members = stack.enter_context(closing(_members(layout, readers, missing_uploads, progress)))
-            archive.write(write, members, missing_uploads)
-            # A missing file that the database still refers to is lost. Other missing files were deleted during the backup.
-            is_lost = bool(missing_uploads and missing_uploads & _required_now(layout))
-    except OSError as error:  # The message names the user's file rather than its temporary draft.
-        place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
-        raise CliError(
-            f"no backup was made: {place or 'standard output'}: {error.strerror}; fix that, or choose another place"
-        ) from error
-    note_backup(layout.data, is_complete=not is_lost)
+        missing = _back_up(layout, path, terminal, is_nightly=is_nightly)
+    except output.NoRoom as error:
+        if not is_nightly:
+            raise
+        terminal.say(str(error))
+        return NO_ROOM
+    note_backup(layout.data, is_complete=not missing.is_loss)
     description = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
     terminal.say(f"wrote {description} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
     if path and path.resolve().is_relative_to(layout.data):
         terminal.say("warning: it is in the data directory, and would be lost with it; move it elsewhere")
-    if missing_uploads:
-        advice = uploads.LOSS_REMEDY if is_lost else "they were deleted while it was written"
-        Terminal(stderr=True).say(f"warning: {uploads.describe_missing(sorted(missing_uploads))}; {advice}")
-    return INCOMPLETE if is_lost else 0
+    if missing.names:
+        advice = uploads.LOSS_REMEDY if missing.is_loss else "they were deleted while it was written"
+        Terminal(stderr=True).say(f"warning: {uploads.describe_missing(sorted(missing.names))}; {advice}")
+    return INCOMPLETE if missing.is_loss else 0
+
+
+def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightly: bool) -> _MissingUploads:
+    """Raises NoRoom or another CliError if no backup was made."""
+    try:
+        _check_board(layout)
+        # The output is opened first, so that a wrong path is reported without a wait for the lock.
+        with (
+            working("writing the backup"),
+            _open_output(layout, path, is_nightly=is_nightly) as write,
+            purge_lock.held(layout.data),
+        ):
+            return _write_archive(layout, write, terminal)
+    except OSError as error:
+        place = path or "standard output"
+        if error.filename and output.DRAFT_PREFIX not in str(error.filename):  # A temporary name would tell the user nothing.
+            place = error.filename
+        message = f"no backup was made: {place}: {error.strerror}; fix that, or choose another place"
+        if error.errno in output.NO_ROOM_ERRNOS:
+            raise output.NoRoom(message) from error
+        raise CliError(message) from error
+
+
+def _open_output(layout: Layout, path: Path | None, *, is_nightly: bool) -> AbstractContextManager[output.Write]:
+    if path is None:
+        return output.standard_output()
+    reserve_bytes = retention.reserve_bytes(path.parent) if is_nightly else 0
+    return output.new_file(path, layout.data, reserve_bytes=reserve_bytes, verify=_read_back)
+
+
+def _write_archive(layout: Layout, write: output.Write, terminal: Terminal) -> _MissingUploads:
+    missing = set[str]()  # `_members` fills it, and `archive.write` then lists it in the archive's manifest.
+    with (
+        databases.readers(layout, _owners(layout)) as readers,
+        terminal.progress() as progress,
+        closing(_members(layout, readers, missing, progress)) as members,
+    ):
+        archive.write(write, members, missing)
+    is_loss = bool(missing) and not missing.isdisjoint(_required_now(layout))
+    return _MissingUploads(missing, is_loss)
+
+
+def _read_back(draft: Path) -> None:
+    """Check the archive's names and checksums, as a restore would. Raises CliError if they are wrong."""
+    with working("reading the backup back"), draft.open("rb") as file:
+        # Drop the file from the page cache, so that the bytes come from the disk. macOS lacks this call.
+        if hasattr(os, "posix_fadvise"):
+            with suppress(OSError):
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        try:
+            archive.Archive(file, draft.name).check(lambda _: None)
+        except CliError as error:
+            why = error.why if isinstance(error, archive.Damaged) else "it is not what was written"
+            raise CliError(
+                f"no backup was made, because the archive could not be read back: {why}; "
+                f"check the disk of {draft.parent}, or choose another place"
+            ) from error
 
 
 def _owners(layout: Layout) -> list[Service]:
@@ -101,7 +162,10 @@ def _members(
     for directory in dict.fromkeys(places.key_directories(layout)):
         # Leave out the file that names the S3 bucket: a restored board must not use the bucket of its original.
         key_files = _files(archive.KEYS, directory, progress)
-        yield from ((name, content) for name, content in key_files if name != str(uploads_record.FILE))
+        for name, content in key_files:
+            is_in_subdirectory = name.count("/") > 1  # The board keeps no key there, and a restore would refuse the archive.
+            if name != str(uploads_record.FILE) and not is_in_subdirectory:
+                yield name, content
     with ExitStack() as stack:
         if bucket := uploads.bucket_of(layout):
             dumper = stack.enter_context(uploads.started(layout, bucket, "dump"))

@@ -13,6 +13,7 @@ import requests
 from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.cluster_health import silent_nodes
 from board_cli.clients.groups import BrokerSilent, group_positions
+from board_cli.clients.notes import failed_backup_line
 from board_cli.deployment import containers, lock, memory
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.loopback import probe
@@ -73,6 +74,9 @@ def run(arguments: argparse.Namespace) -> int:
     if purge_line:
         terminal.say(purge_line)
     healthy &= not is_fault
+    if backup_line := failed_backup_line(layout.data):
+        terminal.say(backup_line)
+        healthy = False
     terminal.say("healthy" if healthy else f"not healthy (phase {state.phase})")
     return 0 if healthy else 1
 

@@ -1,10 +1,13 @@
-"""Runs `board backup` on a club's board whenever it has none since the last 4:00, and deletes old archives (ADR 0142)."""
+"""Runs `board backup` on a club's board whenever it has none since the last 4:00, and reports failures (ADR 0142).
 
-import errno
+That command takes the purge's lock, leaves the disk's reserve free, and succeeds only when its archive is on disk and has been
+read back. Older archives are deleted after such a success, and at no other time.
+"""
+
 import http.client
 import json
+import math
 import os
-import shutil
 import signal
 import sys
 import time
@@ -14,101 +17,142 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from board_cli.clients.notes import note_failed_backup
-from board_cli.deployment import lock
 from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
 from board_cli.processes.child import READY_PROBE_TIMEOUT_SECONDS, Child
 from board_cli.services import SERVICES
-from board_cli.upkeep.backups import output
+from board_cli.upkeep.backups import exit_status, output, retention
 
-KEPT, PATTERN = 7, "nightly-*.zip"  # Web offers the newest for download (`board_web.staff.backups`).
 NIGHT = timedelta(hours=4)  # The time of day, in the board's time zone.
-START_SECONDS, POLL_SECONDS, RETRY_SECONDS = 300, 600, 3 * 3600  # The pauses after the board's start, a check, and a failure.
-FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30  # The smaller of the two stays free. Below that, /mod/system warns of the disk.
+START_SECONDS = 300  # The pause after the board's start.
+POLL_SECONDS = 600  # The pause between two checks whether a backup is due.
+RETRY_SECONDS = 3 * 3600  # The pause after a failure.
+DEADLINE_HOURS = 4  # A backup that hangs would otherwise hold the purge's lock for ever.
 
 
 class NightlyBackups:
     """The supervisor calls `tick` from its main loop. The constructor raises CliError if BOARD_BACKUPS is not usable."""
 
     def __init__(self, layout: Layout) -> None:
-        value = os.environ.get("BOARD_BACKUPS", "").strip()
-        self._layout, self._directory = layout, Path(value or layout.data / "backups")
-        archived = [(layout.data / name).resolve() for name in ("uploads", "keys")]  # A backup must not contain backups.
-        if value != "off" and (any(map(self._directory.resolve().is_relative_to, archived)) or not self._directory.is_absolute()):
-            raise CliError(f"BOARD_BACKUPS={value!r} is not allowed: off, or an absolute path outside the uploads and keys")
-        self._next_poll_at = float("inf") if value == "off" else time.monotonic() + START_SECONDS
+        self._layout = layout
+        self._log_path = layout.log_directory / "backup.log"
+        self._directory = layout.data / "backups"
+        self._next_poll_at = time.monotonic() + START_SECONDS
+        setting = os.environ.get("BOARD_BACKUPS", "").strip()
+        if setting == "off":
+            self._next_poll_at = math.inf
+        elif setting:
+            self._directory = _checked_directory(setting, layout.data)
+        # The running backup, and the archive that it writes.
         self._child: Child | None = None
+        self._new_archive = Path()
 
     def tick(self) -> None:
         try:
-            if self._child is not None and self._child.end_of() is None:
-                self._make_room(0)
-            elif self._child is not None:
+            if self._child is None:
+                self._start_if_due()
+            elif self._child.end_of() is None:
+                self._watch(self._child)
+            else:
                 self._finish(self._child)
-            elif time.monotonic() >= self._next_poll_at and not Record(self._layout.data).is_running():
-                self._next_poll_at = time.monotonic() + POLL_SECONDS
-                if self._is_due():
-                    self._start()
         except OSError as error:
-            self.close()
-            self._next_poll_at = time.monotonic() + RETRY_SECONDS
-            note_failed_backup(self._layout.data, lacks_space=error.errno == errno.ENOSPC)
+            self._fail(str(error), lacks_space=error.errno in output.NO_ROOM_ERRNOS)
+
+    def close(self) -> None:
+        """End a running backup, and remove its unfinished file."""
+        if self._child is None:
+            return
+        self._child.signal(signal.SIGINT)
+        self._child.ends_within(STOP_TIMEOUT_SECONDS)
+        self._child = None
+        with suppress(OSError):  # A broken disk for backups must not end the supervisor.
+            output.remove_dead_drafts(self._directory)
+
+    def _start_if_due(self) -> None:
+        if time.monotonic() < self._next_poll_at:
+            return
+        if Record(self._layout.data).is_running():  # The command would only take memory while it waits for the lock.
+            return
+        self._next_poll_at = time.monotonic() + POLL_SECONDS
+        if self._is_due():
+            self._start()
 
     def _is_due(self) -> bool:
-        """Ask web, since staff choose the mode and the time zone. If it is down for two days, /mod/system shows an old backup."""
-        web = http.client.HTTPConnection(HOST, self._layout.web_port(SERVICES["web"]), READY_PROBE_TIMEOUT_SECONDS)
-        with closing(web), suppress(OSError, http.client.HTTPException, ValueError, KeyError):
-            web.request("GET", "/v1/site")
-            site = json.load(web.getresponse())
-            now = datetime.now(ZoneInfo(site["time_zone"]))
-            night = ((now - NIGHT).replace(hour=0, minute=0, second=0) + NIGHT).timestamp()
-            return site["is_club"] and not any(night <= file.stat().st_mtime <= now.timestamp() for file in self._archives())
-        return False
+        zone = _time_zone_of_club(self._layout)
+        if zone is None:
+            return False
+        now = datetime.now(zone)
+        midnight = (now - NIGHT).replace(hour=0, minute=0, second=0, microsecond=0)
+        last_night = midnight + NIGHT
+        written_times = [archive.stat().st_mtime for archive in retention.archives(self._directory)]
+        # An archive from the future does not count, or a clock that was set back would suspend the backups.
+        return not any(last_night.timestamp() <= written_at <= now.timestamp() for written_at in written_times)
 
     def _start(self) -> None:
         self._directory.mkdir(mode=0o700, exist_ok=True)
         output.remove_dead_drafts(self._directory)
-        self._make_room(sum(file.stat().st_size for file in self._archives()[-1:]))  # It will be about as large as the last.
-        self._path = self._directory / time.strftime("nightly-%Y-%m-%dT%H%M%SZ.zip", time.gmtime())
-        command = (sys.executable, "-P", "-m", "board_cli", "backup", str(self._path), "--data", str(self._layout.data))
-        spec = ProcessSpec("backup", command, self._layout.data, dict(os.environ), 0, 0)
-        with suppress(lock.Held):  # A purge has just begun. With its lock, the two never run at once.
-            self._lock = lock.take(Record(self._layout.data).lock_file)
-            self._child = Child(spec, self._layout.log_directory / "backup.log")
-            self._child.start()
+        if retention.room_bytes(self._directory) <= 0:
+            self._fail_for_room()
+            return
+        self._new_archive = self._directory / time.strftime("nightly-%Y-%m-%dT%H%M%SZ.zip", time.gmtime())
+        data = self._layout.data
+        command = (sys.executable, "-P", "-m", "board_cli", "backup", str(self._new_archive), "--nightly", "--data", str(data))
+        spec = ProcessSpec("backup", command, data, dict(os.environ), stage=0, port=0)
+        self._child = Child(spec, self._log_path)
+        self._child.start()
+
+    def _watch(self, child: Child) -> None:
+        # The command checks the room before each write. But while it stalls, the board may need what its unfinished file takes.
+        if retention.room_bytes(self._directory) < 0:
+            self._fail_for_room()
+        elif time.monotonic() - child.started_at > DEADLINE_HOURS * 3600:
+            self._fail(f"it was stopped after {DEADLINE_HOURS} hours; check that its disk and the uploads' storage respond")
 
     def _finish(self, child: Child) -> None:
-        """Delete the archives that the new one replaces. Raises FileNotFoundError, and deletes none, if the backup has failed."""
         self.close()
-        if child.end_of() != "exit status 0":  # It lacks lost uploads, which an older archive may have.
-            self._path = self._path.rename(self._path.with_suffix(".incomplete.zip"))
-        for file in set(self._archives()[:-KEPT]).intersection(self._spare()) - {self._path}:
-            file.unlink()
+        assert child.process is not None
+        match child.process.returncode:
+            case 0:
+                retention.delete_replaced_by(self._new_archive)
+            case exit_status.INCOMPLETE:
+                incomplete = self._new_archive.with_suffix(retention.INCOMPLETE_SUFFIX)
+                self._new_archive.rename(incomplete)
+                retention.delete_replaced_by(incomplete)
+            case exit_status.NO_ROOM:
+                self._fail_for_room()
+            case _:
+                self._fail(f"its command has ended ({child.end_of()})")
 
-    def _archives(self) -> list[Path]:
-        return sorted(self._directory.glob(PATTERN))
+    def _fail_for_room(self) -> None:
+        self._fail(f"the disk of {self._directory} is too full", lacks_space=True)
 
-    def _spare(self) -> list[Path]:
-        """Return the archives that may be deleted, the oldest first: all but the newest, and the newest complete one."""
-        complete = [file for file in self._archives() if ".incomplete" not in file.suffixes]
-        return [file for file in self._archives()[:-1] if file not in complete[-1:]]
+    def _fail(self, cause: str, *, lacks_space: bool = False) -> None:
+        """End the attempt, and tell staff: /mod/system and `board status` show the note, and refer to the log for the cause."""
+        self.close()  # This comes first, because the note may need the room of the unfinished file.
+        self._next_poll_at = time.monotonic() + RETRY_SECONDS
+        note_failed_backup(self._layout.data, lacks_space=lacks_space)
+        with suppress(OSError), self._log_path.open("a", encoding="utf-8", errors="replace") as log:
+            log.write(f"{time.strftime('%Y-%m-%dT%H:%M:%S%z')} the nightly backup has failed: {cause}\n")
 
-    def _make_room(self, size: int) -> None:
-        """Delete as few archives as `size` more bytes need. Raises OSError, and deletes none, if that would not suffice."""
-        usage, spare = shutil.disk_usage(self._directory), self._spare()
-        lacking = size + min(usage.total * FREE_SHARE_MIN, FREE_BYTES_MIN) - usage.free
-        if lacking > sum(file.stat().st_size for file in spare):
-            raise OSError(errno.ENOSPC, "too little space would be left")
-        while lacking > 0:
-            lacking -= spare[0].stat().st_size
-            spare.pop(0).unlink()
 
-    def close(self) -> None:
-        """End a running backup, and remove its unfinished file."""
-        if (child := self._child) is not None:
-            self._child = None
-            child.signal(signal.SIGINT)
-            child.ends_within(STOP_TIMEOUT_SECONDS)
-            self._lock.release()
-            output.remove_dead_drafts(self._directory)
+def _checked_directory(setting: str, data: Path) -> Path:
+    """Return the directory that BOARD_BACKUPS names. Raises CliError if it is relative, or if backups would contain backups."""
+    directory = Path(setting)
+    backed_up = [(data / name).resolve() for name in ("uploads", "keys")]
+    is_backed_up = any(directory.resolve().is_relative_to(parent) for parent in backed_up)
+    if is_backed_up or not directory.is_absolute():
+        raise CliError(f"BOARD_BACKUPS={setting!r} is not allowed: off, or an absolute path outside the uploads and keys")
+    return directory
+
+
+def _time_zone_of_club(layout: Layout) -> ZoneInfo | None:
+    """Ask web, since staff choose the mode and the time zone. Return None if the board is no club, or web does not answer."""
+    port = layout.web_port(SERVICES["web"])
+    try:
+        with closing(http.client.HTTPConnection(HOST, port, READY_PROBE_TIMEOUT_SECONDS)) as web:
+            web.request("GET", "/v1/site")
+            site = json.load(web.getresponse())
+        return ZoneInfo(site["time_zone"]) if site["is_club"] else None
+    except (OSError, http.client.HTTPException, ValueError, KeyError):
+        return None  # If that lasts for two days, /mod/system reports an old backup.

@@ -32,6 +32,14 @@ _MEMBER = re.compile(rf"{DATABASES}/[^/]+\.jsonl|{KEYS}/[^/]+|{UPLOADS}(/[^/]+)+
 _DAMAGE = (zipfile.BadZipFile, zlib.error, lzma.LZMAError, struct.error, EOFError, RuntimeError, OSError, ValueError)
 
 
+class Damaged(CliError):
+    """An archive does not hold what it should. `why` is the finding, without the advice for a restore."""
+
+    def __init__(self, shown_name: str, why: str) -> None:
+        super().__init__(f"{shown_name} is damaged: {why}. Nothing was changed; copy the file again, or use another backup")
+        self.why = why
+
+
 def database_member(service: str) -> str:
     return f"{DATABASES}/{service}.jsonl"
 
@@ -158,4 +166,4 @@ class Archive:
             raise self._damaged(otherwise) from error
 
     def _damaged(self, why: str) -> CliError:
-        return CliError(f"{self._name} is damaged: {why}. Nothing was changed; copy the file again, or use another backup")
+        return Damaged(self._name, why)

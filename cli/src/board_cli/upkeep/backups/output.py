@@ -1,5 +1,6 @@
 """The destinations of a backup: standard output, or a new file that gets its name only when it is complete and on disk."""
 
+import errno
 import fcntl
 import os
 import shutil
@@ -17,7 +18,12 @@ from board_cli.installation import PROGRAM
 from board_cli.startup.preconditions import FREE_BYTES_MIN
 
 DRAFT_PREFIX = ".unfinished-backup-"
+NO_ROOM_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 Write = Callable[[bytes], object]
+
+
+class NoRoom(CliError):
+    """No backup was made, because its disk is too full."""
 
 
 @contextmanager
@@ -34,14 +40,17 @@ def standard_output() -> Iterator[Write]:
 
 
 @contextmanager
-def new_file(path: Path, data: Path) -> Iterator[Write]:
+def new_file(path: Path, data: Path, *, reserve_bytes: int = 0, verify: Callable[[Path], None] | None = None) -> Iterator[Write]:
     """Yield a function that writes a new file, which only its owner can read and which gets its name when it is complete.
 
-    `data` is the board's data directory. Raises CliError if the path is unusable or that disk is nearly full, or OSError.
+    It leaves `reserve_bytes` free, and on the disk of `data`, the board's directory, at least what the board needs.
+    `verify` gets the temporary file when that is on disk, and raises to discard it.
+    Raises NoRoom, CliError if the path is unusable, or OSError.
     """
     _check(path)
     remove_dead_drafts(path.parent)
-    shares_disk = path.parent.stat().st_dev == data.stat().st_dev
+    if path.parent.stat().st_dev == data.stat().st_dev:
+        reserve_bytes = max(reserve_bytes, FREE_BYTES_MIN)
     descriptor, draft = tempfile.mkstemp(dir=path.parent, prefix=DRAFT_PREFIX)
     try:
         with open(descriptor, "wb") as file:
@@ -49,9 +58,9 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
                 fcntl.flock(file, fcntl.LOCK_EX)
 
             def write(chunk: bytes) -> None:
-                if shares_disk and shutil.disk_usage(path.parent).free < FREE_BYTES_MIN + len(chunk):
-                    raise CliError(
-                        f"the disk of {path} is too full: the board needs its last {FREE_BYTES_MIN // 2**20} MiB; "
+                if reserve_bytes and shutil.disk_usage(path.parent).free < reserve_bytes + len(chunk):
+                    raise NoRoom(
+                        f"the disk of {path} is too full: its last {reserve_bytes // 2**20} MiB must stay free; "
                         "no backup was made. Free some space, or choose another disk"
                     )
                 file.write(chunk)
@@ -59,11 +68,23 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
             yield write
             file.flush()
             sync(Path(draft))
+            if verify is not None:
+                verify(Path(draft))
             _give_name(draft, path)
     finally:
         Path(draft).unlink(missing_ok=True)
-    with suppress(OSError):  # Some network file systems cannot fsync a directory.
+    _sync_name(path)
+
+
+def _sync_name(path: Path) -> None:
+    """Make the file's name survive a power cut. If the disk fails, remove the file and raise OSError."""
+    try:
         sync(path.parent)
+    except OSError as error:
+        # Other errors mean that this directory cannot be fsynced at all, as on some network file systems.
+        if error.errno in (errno.EIO, *NO_ROOM_ERRNOS):
+            path.unlink()
+            raise
 
 
 def _check(path: Path) -> None:
