@@ -173,6 +173,43 @@ def test_a_reader_loads_its_service_only_when_its_turn_has_come(
         assert b'{"table":"outbox_event"' in b"".join(reader.dump(Mock()))
 
 
+def test_a_reader_of_sqlite_waits_without_django_and_dumps_its_last_snapshot(tmp_path: Path) -> None:
+    unpack("format-2", tmp_path)
+    listing_imports = {"PYTHONPROFILEIMPORTTIME": "1"}
+    with (
+        closing(connect(tmp_path, "article")) as writer,
+        dumping.started(Layout(tmp_path), SERVICES["article"], "dump_rows", env=listing_imports) as reader,
+    ):
+        assert reader.line() == b"ready\n"
+        for key in ("between the snapshots", "after the snapshots"):
+            reader.send(b"hold\n")
+            assert reader.line() == b"held\n"
+            reader.send(b"release\n")
+            reader.line()
+            writer.execute(EVENT.format(key, "x''"))
+        imports = os.pread(reader._errors.fileno(), 1 << 20, 0)
+        assert b"sqlite3" in imports and b"django" not in imports
+        rows = b"".join(reader.dump(Mock()))
+    assert b"between the snapshots" in rows and b"after the snapshots" not in rows
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("is_queued", [True, False])
+def test_a_reader_of_sqlite_gives_up_on_a_writer_that_never_ends(is_queued: bool, tmp_path: Path) -> None:
+    unpack("format-2", tmp_path)
+    with (
+        closing(connect(tmp_path, "article")) as writer,
+        (tmp_path / "article/db.sqlite3-turn").open("w") as turn,
+        dumping.started(Layout(tmp_path), SERVICES["article"], "dump_rows") as reader,
+    ):
+        assert reader.line() == b"ready\n"
+        if is_queued:
+            fcntl.flock(turn, fcntl.LOCK_EX)
+        writer.execute("BEGIN IMMEDIATE")
+        reader.send(b"hold\n")
+        assert reader.line() == b"busy\n"
+
+
 @pytest.mark.soak
 def test_a_long_transaction_in_one_database_delays_the_backup_and_not_the_writers_of_another(tmp_path: Path) -> None:
     unpack("format-2", tmp_path / "data")

@@ -4,8 +4,8 @@
 writers and takes a snapshot (`held` or `busy`), `release` unblocks them (`released`, or `late` if the hold had timed out), and
 `dump` prints the snapshot's rows. The subprocesses die with this process.
 
-All readers of a backup must run at once to take snapshots of one moment. To keep that small, they are forks of one process that
-has imported Django, and each loads its service's code only when its rows are wanted.
+All readers of a backup must run at once to take snapshots of one moment. To keep that small, they are forks of one process, and
+each loads its service's code only when its rows are wanted. On SQLite, that includes Django.
 """
 
 import json
@@ -37,8 +37,9 @@ COMPOSE_REMEDIES = {
     "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
 }
 KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
-# What the readers of a backup share. The rules of `board_cli.deployment.preloaded` apply.
+# What the readers of a backup share, on PostgreSQL and on SQLite. The rules of `board_cli.deployment.preloaded` apply.
 READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.management.commands.dump_rows")
+SQLITE_READER_MODULES = ("servicekit.runtime.command_line", "servicekit.db.sqlite_snapshot")
 
 
 class _PipedFork(Forked):
@@ -140,7 +141,8 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
 @contextmanager
 def readers(layout: Layout, services: Iterable[Service]) -> Iterator[list[Database]]:
     """Run each service's `manage.py dump_rows` during the block. They are forked where the platform allows it."""
-    command = (sys.executable, *fork_server.PROGRAM, *READER_MODULES)
+    shared_modules = READER_MODULES if containers.is_inside() else SQLITE_READER_MODULES
+    command = (sys.executable, *fork_server.PROGRAM, *shared_modules)
     spec = ProcessSpec("fork server", command, Path("/"), layout.python_env(), stage=0, port=0)
     with ExitStack() as stack:
         if can_adopt():

@@ -45,6 +45,18 @@ def import_rest_framework_without_extras() -> None:
     _import_without("rest_framework.compat", *REST_FRAMEWORK_EXTRAS)
 
 
+def _dump_rows() -> None:
+    """Run `manage.py dump_rows`, which imports as little as it can until its turn in the backup has come."""
+    from servicekit.db import sqlite_snapshot  # noqa: PLC0415 - no other command needs it
+
+    snapshot = sqlite_snapshot.take_and_wait()
+    from django.core import management  # noqa: PLC0415 - see above
+
+    command: Any = management.load_command_class("servicekit", "dump_rows")
+    command.snapshot = snapshot
+    command.run_from_argv(sys.argv)
+
+
 def main(settings_module: str) -> None:
     """Run the command of `sys.argv` with these settings, also when another project's are exported."""
     os.environ["DJANGO_SETTINGS_MODULE"] = settings_module
@@ -55,13 +67,13 @@ def main(settings_module: str) -> None:
     raise_open_files_limit()
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()
+    if sys.argv[1:] == ["dump_rows"]:
+        _dump_rows()
+        return
     from django.core import management  # noqa: PLC0415 - with the new threshold
 
     if preloading := sys.modules.get("servicekit.runtime.preloading"):  # Only a fork server imports it.
         preloading.restart_if_settings_differ()
-    if sys.argv[1:] == ["dump_rows"]:  # It loads the apps itself, when its turn in the backup has come.
-        management.load_command_class("servicekit", "dump_rows").run_from_argv(sys.argv)
-        return
     _import_redis_without_opentelemetry()
     if UPKEEP_COMMANDS.intersection(sys.argv[1:2]):
         import_rest_framework_without_extras()

@@ -4,10 +4,12 @@ Each service blocks its writers (`writers_held`) and opens a read transaction (`
 released. The transactions all began while nothing could change, so they see the same moment, however long they read.
 """
 
+import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
 from django.db import DEFAULT_DB_ALIAS, connection, connections
+from django.db.backends.sqlite3._functions import register as register_functions
 
 from servicekit.db.sqlite_lock import write_lock
 
@@ -27,6 +29,15 @@ def writers_held() -> Iterator[None]:
             # Events are inserted into the outbox table, so only it is locked. Locking all tables could deadlock with the writers.
             cursor.execute(f"BEGIN; SET LOCAL lock_timeout = {LOCK_WAIT_MS}; LOCK TABLE {OUTBOX} IN SHARE MODE")
         yield
+
+
+def adopt(database: sqlite3.Connection) -> None:
+    """From now on this thread's queries use this connection, and so see the snapshot that `db.sqlite_snapshot` has taken."""
+    # Django sets up a connection of its own first. Doing that to the snapshot's connection would end its transaction.
+    connection.ensure_connection()
+    connection.connection.close()
+    register_functions(database)  # Lookups such as `__date` need Django's SQL functions.
+    connection.connection = database
 
 
 def begin() -> None:

@@ -7,46 +7,44 @@ release    prints `released` if the writers were blocked until now, or `late` if
 required   prints a JSON list of the stored files that the snapshot's rows need, from what the apps name in `required_files`
 dump       writes the rows of the last snapshot (`servicekit.upkeep.dumps`), and ends
 
-The apps are loaded only after the snapshot, when they are needed. So the processes that wait for their turn stay small.
+The apps are loaded only after the snapshot, and on SQLite so is Django (`servicekit.db.sqlite_snapshot`). So the processes that
+wait for their turn stay small.
 """
 
 import json
-import select
 import sys
 import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import django
-from django.apps import apps
+from django.apps import AppConfig, apps
+from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
 from django.utils.module_loading import import_string
 
+from servicekit.db import snapshot_orders
+from servicekit.db.sqlite_snapshot import Snapshot
 from servicekit.runtime.command_line import import_rest_framework_without_extras
 from servicekit.upkeep import dumps, snapshots
-
-# Writers are blocked no longer than this, whatever happens to the other services or to the backup command.
-HOLD_SECONDS_MAX = 1.0
 
 
 class Command(BaseCommand):
     help = "Write the rows of the database for the board's backup command, which gives orders on standard input."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+    snapshot: Snapshot | None = None  # `command_line.main` sets it if it has taken the snapshot before importing Django.
 
     def handle(self, *args: Any, **options: Any) -> None:
         warnings.filterwarnings("ignore", "Accessing the database during app initialization", RuntimeWarning)
         try:
-            _answer("ready" if "django_migrations" in connection.introspection.table_names() else "empty")
-            while (order := sys.stdin.readline().strip()) == "hold":
-                in_time = _hold()
-                sys.stdin.readline()  # The command `release`. `_hold` has already let the writers go.
-                _answer("released" if in_time else "late")
+            order = self._enter_snapshot()
             if not apps.ready:
-                import_rest_framework_without_extras()
-                django.setup()
+                _load_apps()
             if order == "required":
-                _answer(json.dumps(_required_files()))
-                order = sys.stdin.readline().strip()
+                snapshot_orders.answer(json.dumps(_required_files()))
+                order = snapshot_orders.next_order()
             if order != "dump":
                 raise CommandError(f"the order {order!r} is not allowed; hold, release, required and dump are")
             sys.stdout.buffer.writelines(dumps.dump())
@@ -54,26 +52,38 @@ class Command(BaseCommand):
         except (dumps.BadDump, DatabaseError) as error:
             raise CommandError(" ".join(str(error).split())) from error
 
+    def _enter_snapshot(self) -> str:
+        """Make Django's queries read the backup's snapshot, and return the order that follows it."""
+        if self.snapshot is not None:
+            snapshots.adopt(self.snapshot.database)
+            return self.snapshot.next_order
+        return snapshot_orders.follow(_holding, is_migrated="django_migrations" in connection.introspection.table_names())
 
-def _hold() -> bool:
-    """Block the writers and take a snapshot. Return whether the next command arrived within HOLD_SECONDS_MAX."""
+
+@contextmanager
+def _holding() -> Iterator[None]:
     try:
         with snapshots.writers_held():
             snapshots.begin()
-            _answer("held")
-            return bool(select.select([sys.stdin], [], [], HOLD_SECONDS_MAX)[0])
+            yield
     except OperationalError as error:
         if "locked" not in str(error) and getattr(error.__cause__, "sqlstate", "") != "55P03":  # lock_not_available
             raise
-        _answer("busy")
-        return False
+        raise snapshot_orders.Busy from error
+
+
+def _load_apps() -> None:
+    """Load the models. With the setting DUMP_SKIPS_READY, leave out the apps' `ready` methods, and so all that those import."""
+    import_rest_framework_without_extras()
+    if not getattr(settings, "DUMP_SKIPS_READY", False):
+        django.setup()
+        return
+    configs = [AppConfig.create(name) for name in settings.INSTALLED_APPS]
+    for config in configs:
+        config.ready = lambda: None  # type: ignore[method-assign]
+    apps.populate(configs)
 
 
 def _required_files() -> list[str]:
     paths = [path for app in apps.get_app_configs() for path in getattr(app, "required_files", ())]
     return [name for path in paths for name in import_string(path)()]
-
-
-def _answer(word: str) -> None:
-    sys.stdout.write(f"{word}\n")
-    sys.stdout.flush()
