@@ -3,12 +3,13 @@
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from mail_server import MailServer
 from running_board import EmbeddedBoard
+from waiting import wait_until
 from year import curves
 from year.club import Club, Wait
 
@@ -16,12 +17,14 @@ from year.club import Club, Wait
 ZONE = ZoneInfo("Europe/Berlin")
 # As in the manual's line for cron.
 BACKUP_DAYS = 14
+NIGHTLY_KEPT = 7
 
 
 class Operator:
     def __init__(self, club: Club, backups: Path, csv: Path) -> None:
         self.club, self.board, self._backups, self._csv = club, club.board, backups, csv
         self.samples: list[curves.Sample] = []
+        self._nightly_archives: set[Path] = set()  # All that were seen, also those that are deleted by now.
         self._began = time.time()
 
     def back_up(self) -> Path:
@@ -31,6 +34,16 @@ class Operator:
             if path.stat().st_mtime < time.time() - BACKUP_DAYS * 86_400:
                 path.unlink()
         return backup
+
+    def expect_nightly_backup(self) -> None:
+        """The supervisor makes one complete archive tonight, and then keeps exactly the newest seven."""
+        tonight = f"nightly-{datetime.now(UTC):%F}T*Z.zip"
+        wait_until(lambda: any(self._backups.glob(tonight)), "the nightly backup")
+        (archive,) = self._backups.glob(tonight)
+        self._nightly_archives.add(archive)
+        expected = sorted(self._nightly_archives)[-NIGHTLY_KEPT:]
+        wait_until(lambda: sorted(self._backups.glob("nightly-*")) == expected, f"only the archives {expected}")
+        assert not (self.board.layout.data / "notes/failed-backup.json").exists(), self.board.logs()
 
     def measure(self) -> None:
         position = {"hours": round((time.time() - self._began) / 3600, 3), "posts": len(self.club.posts)}

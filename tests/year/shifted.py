@@ -24,7 +24,7 @@ from year.clock import ShiftedClock
 from year.club import DELETED_TEXT, Post
 from year.curves import database
 from year.lifetimes import DAY, HOUR, MINUTE, Expiring
-from year.operating import BACKUP_DAYS, ZONE, Operator, operated_board
+from year.operating import NIGHTLY_KEPT, ZONE, Operator, operated_board
 
 FIRST_DAY, DAYS = date(2027, 1, 4), 400
 POWER_CUT = date(2027, 1, 7)
@@ -36,7 +36,7 @@ LIFETIMES_BEGIN = TURNED_OFF - DAY, date(2027, 3, 27)
 SPECIAL_DAYS = {FIRST_DAY, POWER_CUT, TURNED_ON, *SET_BACK, *LIFETIMES_BEGIN}
 SPECIAL_DAYS |= {day - before * DAY for day in CLOCK_CHANGES for before in (0, 1)}
 # A backup takes several seconds, so it is nightly only until the oldest ones are being deleted.
-NIGHTLY_UNTIL = FIRST_DAY + (BACKUP_DAYS + 1) * DAY
+NIGHTLY_UNTIL = FIRST_DAY + (NIGHTLY_KEPT + 1) * DAY
 DIGEST_HOUR = 8
 POPULAR_DAYS = 7
 # A purge takes twenty seconds, so it is daily, as by default, only until the power cut.
@@ -71,6 +71,7 @@ def run(directory: Path, csv: Path, clock: ShiftedClock, stretch: Stretch) -> li
     clock.set(local(stretch.first_day, 6))
     agenda = Agenda(clock)
     settings = _purging_every(LATER_PURGES) if stretch.first_day > POWER_CUT else {}
+    settings |= {"BOARD_MODE": "club", "BOARD_SIGN_UP": "open", "BOARD_BACKUPS": str(directory / "backups")}
     with operated_board(directory, csv, agenda.wait, settings) as operator:
         Year(operator, agenda).plan(stretch)
         # The last meeting's digest comes on the next morning, before that day's meeting.
@@ -119,7 +120,7 @@ class Year:
             # A second after the digest, which therefore has yesterday's post and not today's.
             at(local(day, DIGEST_HOUR) + timedelta(seconds=1), self._meet)
             if day <= NIGHTLY_UNTIL or day in SPECIAL_DAYS or number % stretch.backup_meetings == 0:
-                at(local(day + DAY, 4, 17), self._operator.back_up)
+                at(local(day + DAY, 4, 17), self._operator.expect_nightly_backup)
         for day in CLOCK_CHANGES:
             # The first and the last minutes of a day of 23 or 25 hours, and those beside them.
             for midnight in (local(day, 0), local(day + DAY, 0)):

@@ -15,10 +15,12 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from board_cli.clients import notes
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
+from board_cli.startup import preconditions
 from board_cli.supervisor import nightly_backups
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from local_http import LocalHTTPServer
@@ -76,6 +78,7 @@ def board(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Board]:
         board = Board(Layout(tmp_path, web.server_port), {"is_club": True, "time_zone": "Asia/Seoul"}, tmp_path / "script")
         board.layout.log_directory.mkdir()
         monkeypatch.setattr(nightly_backups, "START_SECONDS", 0)
+        monkeypatch.setattr(preconditions, "FREE_BYTES_MIN", 0)
         monkeypatch.setattr(sys, "executable", str(board.script))
         monkeypatch.setattr(shutil, "disk_usage", disk_usage)
         monkeypatch.delenv("BOARD_BACKUPS", raising=False)
@@ -112,10 +115,10 @@ def test_learners_a_running_purge_and_the_setting_off_prevent_it(board: Board, m
     assert (board.night(), board.names()) == ("", [])
 
 
-def test_it_holds_the_purges_lock_and_can_be_pointed_elsewhere(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_leaves_the_lock_to_its_command_and_can_be_pointed_elsewhere(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
     record, elsewhere = Record(board.layout.data), board.layout.data / "elsewhere"
     monkeypatch.setenv("BOARD_BACKUPS", str(elsewhere))
-    assert board.night(f"test -e {record.lock_file} && {WRITE}") == "" and not record.is_running()
+    assert board.night(f"test ! -e {record.lock_file} && {WRITE}") == "" and not record.is_running()
     assert len(list(elsewhere.iterdir())) == 1 and elsewhere.stat().st_mode & 0o777 == 0o700
 
 
@@ -139,14 +142,65 @@ def test_an_incomplete_backup_does_not_replace_the_last_complete_one(board: Boar
     assert board.names()[:-1] == [old[0], *old[2:]] and board.names()[-1].endswith(".incomplete.zip")
 
 
-@pytest.mark.parametrize(("room", "failure", "kept"), [(3500, "", 2), (2500, "", 1), (1500, "space", 3)])
-def test_old_archives_make_room_but_not_in_vain(board: Board, room: int, failure: str, kept: int) -> None:
-    old, board.capacity = board.has_old(*days(3)), RESERVE + room
-    assert board.night() == failure
-    assert [name for name in board.names() if name in old] == old[-kept:]
+def test_an_incomplete_backup_replaces_no_complete_one_even_for_room(board: Board) -> None:
+    old = board.has_old(*days(7))
+    board.capacity = RESERVE + 8000
+    assert board.night(f"{WRITE}; exit 3") == ""
+    assert board.names()[:-1] == old
 
 
-def test_a_backup_that_outgrows_the_disk_is_stopped(board: Board) -> None:
-    old, began = board.has_old(*days(1)), time.monotonic()
-    assert board.night(f"head -c {TOTAL} /dev/zero >backups/.unfinished-backup-1; exec sleep 60") == "space"
-    assert board.names() == old and time.monotonic() - began < 30
+@pytest.mark.parametrize(("size", "room", "kept"), [(1000, 5250, 3), (1000, 4500, 2), (1000, 4000, 1), (5000, 8000, 3)])
+def test_a_success_makes_room_for_the_next_night_but_not_in_vain(board: Board, size: int, room: int, kept: int) -> None:
+    old = board.has_old(*days(3))
+    board.capacity = RESERVE + room
+    assert board.night(f'test -e backups/{old[0]} && head -c {size} /dev/zero >"$5"') == ""
+    assert board.names()[:-1] == old[-kept:]
+
+
+def test_the_new_archive_stays_after_the_clock_was_set_back(board: Board) -> None:
+    future = board.has_old(*(name.replace("2020", "2999") for name in days(7)))
+    assert board.night() == ""
+    assert board.names()[1:] == future[1:] and board.names()[0] not in future
+
+
+def test_without_room_no_backup_starts_and_no_archive_is_deleted(board: Board) -> None:
+    old = board.has_old(*days(3))
+    board.capacity = RESERVE + 2500
+    assert board.night() == "space"
+    assert board.names() == old
+
+
+def test_a_backup_that_outgrows_the_disk_is_stopped_and_all_seven_archives_stay(board: Board) -> None:
+    old = board.has_old(*days(7))
+    board.capacity = RESERVE + 9000
+    assert board.night("while :; do head -c 250 /dev/zero >>backups/.unfinished-backup-1; sleep 0.02; done") == "space"
+    assert board.names() == old
+
+
+@pytest.mark.parametrize(
+    ("script", "failure"), [("exit 4", "space"), ("exit 0", "other"), ("exit 3", "other"), (f"{WRITE}; exit 1", "other")]
+)
+def test_deleting_needs_both_a_success_and_its_archive(board: Board, script: str, failure: str) -> None:
+    old = board.has_old(*days(8))
+    assert board.night(script) == failure
+    assert board.names()[:8] == old
+
+
+def test_a_backup_that_hangs_is_stopped_at_its_deadline(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+    old = board.has_old(*days(8))
+    monkeypatch.setattr(nightly_backups, "DEADLINE_HOURS", 0.2 / 3600)
+    monkeypatch.setattr(nightly_backups, "STOP_TIMEOUT_SECONDS", 0.1)
+    assert board.night("trap '' INT; exec sleep 600") == "other"
+    assert board.names() == old
+    assert "it was stopped after" in (board.layout.log_directory / "backup.log").read_text()
+
+
+def test_status_reports_a_failure_until_a_success_or_for_a_day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    notes.note_failed_backup(tmp_path, lacks_space=True)
+    assert "too full" in notes.failed_backup_line(tmp_path)
+    notes.note_backup(tmp_path, is_complete=True)
+    assert notes.failed_backup_line(tmp_path) is None
+    notes.note_failed_backup(tmp_path, lacks_space=False)
+    assert "backup.log" in notes.failed_backup_line(tmp_path)
+    monkeypatch.setattr(notes, "time", SimpleNamespace(time=lambda: time.time() + 25 * 3600))
+    assert notes.failed_backup_line(tmp_path) is None

@@ -14,20 +14,22 @@ import os
 import shutil
 import zipfile
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_cli.__main__ import build_parser, main
 from board_cli.deployment import lock
 from board_cli.deployment.containers import MARK
 from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import FREE_BYTES_MIN, check_data_directory
-from board_cli.upkeep.backups import archive, destination, output
+from board_cli.upkeep.backups import archive, databases, destination, exit_status, output, purge_lock
 
 MEMBERS = {"databases/article.jsonl": b'{"migrations":[],"rows":0}\n', "keys/secret": b"s", "uploads/사진 1/a.png": b"\x89PNG"}
 
@@ -205,6 +207,91 @@ def test_concurrent_backup_with_the_same_name_does_not_replace_the_first(tmp_pat
         with pytest.raises(CliError, match="exists already"):
             slow.close()
     assert os.listdir(tmp_path) == ["file"] and (tmp_path / "file").read_text() == "first"
+
+
+@pytest.fixture
+def reader(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """Stands in for the processes that read the databases."""
+    reader = Mock()
+    reader.name = "article"
+    reader.dump.return_value = [os.urandom(2000)]
+    monkeypatch.setattr(databases, "readers", lambda *_: nullcontext([reader]))
+    monkeypatch.setattr(databases, "take_snapshots", lambda readers: readers)
+    return reader
+
+
+@pytest.mark.parametrize("place", [0, 1000, -20])
+def test_a_file_that_the_disk_has_changed_is_no_backup(
+    place: int, data: Path, reader: Mock, capsys: Any, monkeypatch: Any
+) -> None:
+    def damage(path: Path) -> None:
+        content = bytearray(path.read_bytes())
+        content[place] ^= 0xFF
+        path.write_bytes(content)
+
+    monkeypatch.setattr(output, "sync", damage)
+    assert "could not be read back" in refusal(capsys, "backup", data.parent / "file", "--data", data)
+    assert os.listdir(data.parent) == ["data"] and not (data / "notes").exists()
+
+
+@pytest.mark.parametrize(("number", "status"), [(errno.EIO, 1), (errno.EDQUOT, exit_status.NO_ROOM), (errno.EINVAL, 0)])
+def test_a_name_that_the_disk_fails_to_store_is_no_backup(
+    number: int, status: int, data: Path, reader: Mock, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=1 << 30, free=1 << 30))
+    monkeypatch.setattr(output, "sync", Mock(side_effect=[None, OSError(number, os.strerror(number))]))
+    assert main(["backup", str(data.parent / "file"), "--nightly", "--data", str(data)]) == status
+    assert (data.parent / "file").exists() == (status == 0)
+
+
+def test_only_a_nightly_backup_leaves_a_tenth_of_the_disk(data: Path, reader: Mock, monkeypatch: Any) -> None:
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10 << 30, free=1 << 30))
+    words = ["backup", str(data.parent / "file"), "--data", str(data)]
+    assert main([*words, "--nightly"]) == exit_status.NO_ROOM
+    assert main(words) == 0
+
+
+def test_a_directory_among_the_keys_does_not_spoil_the_archive(data: Path, reader: Mock) -> None:
+    (data / "keys/old").mkdir(parents=True)
+    (data / "keys/old/secret").touch()
+    (data / "keys/secret").touch()
+    assert main(["backup", str(data.parent / "file"), "--data", str(data)]) == 0
+    assert set(read((data.parent / "file").read_bytes())) == {"databases/article.jsonl", "keys/secret"}
+
+
+def test_backup_waits_for_a_purge_and_then_holds_its_lock(data: Path, reader: Mock, capsys: Any, monkeypatch: Any) -> None:
+    record = Record(data)
+    purge = lock.take(record.lock_file)
+    words = ["backup", str(data.parent / "file"), "--data", str(data)]
+    monkeypatch.setattr(purge_lock, "WAIT_MINUTES", 0)
+    assert "a purge or another backup has held" in refusal(capsys, *words)
+    assert os.listdir(data.parent) == ["data"] and record.is_running()
+
+    def attempts_around_the_purges_end(*_: float) -> Iterator[None]:
+        yield
+        purge.release()
+        yield
+
+    monkeypatch.setattr(purge_lock, "attempts", attempts_around_the_purges_end)
+    reader.dump.side_effect = lambda _: [b"locked" if record.is_running() else b"not locked"]
+    assert main(words) == 0
+    assert "waiting for a purge" in capsys.readouterr().err and not record.is_running()
+    assert read((data.parent / "file").read_bytes()) == {"databases/article.jsonl": b"locked"}
+
+
+def test_backup_does_not_wait_for_an_older_supervisor_that_has_started_it(data: Path, reader: Mock, monkeypatch: Any) -> None:
+    supervisor = lock.take(Record(data).lock_file)
+    monkeypatch.setattr(os, "getppid", os.getpid)
+    monkeypatch.setattr(purge_lock, "WAIT_MINUTES", 0)
+    assert main(["backup", str(data.parent / "file"), "--data", str(data)]) == 0
+    assert Record(data).is_running()
+    supervisor.release()
+
+
+def test_a_board_without_room_for_the_lock_can_be_backed_up(data: Path, reader: Mock, capsys: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(lock, "take", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+    assert main(["backup", str(data.parent / "file"), "--data", str(data)]) == 0
+    assert "without the purge's lock" in capsys.readouterr().err
 
 
 def test_file_argument_accepts_relative_paths_tilde_and_dash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

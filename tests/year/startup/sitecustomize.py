@@ -8,9 +8,11 @@ import mmap
 import os
 import sys
 import time
+from datetime import datetime
 from functools import lru_cache
 from importlib.machinery import SourceFileLoader
 from types import SimpleNamespace
+from zoneinfo import ZoneInfo
 
 POLL_SECONDS = 0.1
 # Shorter timers of these modules are not housekeeping.
@@ -128,6 +130,18 @@ def hurry_heartbeat(module):
     module.BadgeUpdater.run_once = hurried_run_once
 
 
+def back_up_in_visited_nights(module):
+    """The supervisor looks whether a backup is due only when the driver stops at 4:17. Catching up each morning would be slow."""
+    is_due = module.NightlyBackups._is_due
+
+    def is_visited_and_due(self):
+        time_of_day = datetime.now(ZoneInfo(os.environ.get("BOARD_ZONE", "UTC"))).strftime("%H:%M")
+        return "04:17" <= time_of_day < "04:25" and is_due(self)
+
+    module.START_SECONDS = module.POLL_SECONDS = 0
+    module.NightlyBackups._is_due = is_visited_and_due
+
+
 def shrink_text_caches(module):
     memoized = module.memoized
     module.memoized = lambda bytes_max: memoized(min(bytes_max, CACHE_BYTES))
@@ -163,6 +177,7 @@ def plant_digests_in_standard_time(module):
 PATCHES = {
     "board_cli.deployment.inherited": pass_the_clock_on,
     "board_cli.supervisor.purge_timer": hurry_monotonic,
+    "board_cli.supervisor.nightly_backups": back_up_in_visited_nights,
     "servicekit.db.pruning": hurry_monotonic,
     "servicekit.runtime.periodic": hurry_periodic,
     "celery.beat": hurry_beat,
