@@ -26,7 +26,7 @@ ALIASES = {
     "servicekit.kafka_access": "servicekit.runtime.kafka_access",
     "servicekit.kafka_config": "servicekit.runtime.kafka_config",
     "servicekit.logs": "servicekit.runtime.logs",
-    "servicekit.management.commands.dump_rows:HOLD_SECONDS_MAX": "servicekit.db.snapshot_orders:HOLD_SECONDS_MAX",
+    "servicekit.management.commands.dump_rows:HOLD_SECONDS_MAX": "servicekit.runtime.snapshot_orders:HOLD_SECONDS_MAX",
     "servicekit.masks": "board_rules.masks",
     "servicekit.mentions": "board_rules.mentions",
     "servicekit.neighbours": "servicekit.rest.neighbours",

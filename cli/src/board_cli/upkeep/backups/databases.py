@@ -39,7 +39,7 @@ COMPOSE_REMEDIES = {
 KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
 # What the readers of a backup share, on PostgreSQL and on SQLite. The rules of `board_cli.deployment.preloaded` apply.
 READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.management.commands.dump_rows")
-SQLITE_READER_MODULES = ("servicekit.runtime.command_line", "servicekit.db.sqlite_snapshot")
+SQLITE_READER_MODULES = ("servicekit.runtime.command_line", "servicekit.runtime.sqlite_snapshot")
 
 
 class _PipedFork(Forked):

@@ -47,7 +47,7 @@ def import_rest_framework_without_extras() -> None:
 
 def _dump_rows() -> None:
     """Run `manage.py dump_rows`, which imports as little as it can until its turn in the backup has come."""
-    from servicekit.db import sqlite_snapshot  # noqa: PLC0415 - no other command needs it
+    from servicekit.runtime import sqlite_snapshot  # noqa: PLC0415 - no other command needs it
 
     snapshot = sqlite_snapshot.take_and_wait()
     from django.core import management  # noqa: PLC0415 - see above

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
 from django.db import DEFAULT_DB_ALIAS, connection, connections
-from django.db.backends.sqlite3._functions import register as register_functions
+from django.db.backends.sqlite3._functions import register as register_functions  # type: ignore[import-untyped]
 
 from servicekit.db.sqlite_lock import write_lock
 
@@ -32,7 +32,7 @@ def writers_held() -> Iterator[None]:
 
 
 def adopt(database: sqlite3.Connection) -> None:
-    """From now on this thread's queries use this connection, and so see the snapshot that `db.sqlite_snapshot` has taken."""
+    """From now on this thread's queries use this connection, and see the snapshot that `runtime.sqlite_snapshot` has taken."""
     # Django sets up a connection of its own first. Doing that to the snapshot's connection would end its transaction.
     connection.ensure_connection()
     connection.connection.close()

@@ -7,8 +7,8 @@ release    prints `released` if the writers were blocked until now, or `late` if
 required   prints a JSON list of the stored files that the snapshot's rows need, from what the apps name in `required_files`
 dump       writes the rows of the last snapshot (`servicekit.upkeep.dumps`), and ends
 
-The apps are loaded only after the snapshot, and on SQLite so is Django (`servicekit.db.sqlite_snapshot`). So the processes that
-wait for their turn stay small.
+The apps are loaded only after the snapshot, and on SQLite so is Django (`servicekit.runtime.sqlite_snapshot`). So the
+processes that wait for their turn stay small.
 """
 
 import json
@@ -25,9 +25,9 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
 from django.utils.module_loading import import_string
 
-from servicekit.db import snapshot_orders
-from servicekit.db.sqlite_snapshot import Snapshot
+from servicekit.runtime import snapshot_orders
 from servicekit.runtime.command_line import import_rest_framework_without_extras
+from servicekit.runtime.sqlite_snapshot import Snapshot
 from servicekit.upkeep import dumps, snapshots
 
 

@@ -17,7 +17,7 @@ from urllib.parse import unquote
 
 from tinykraft_wire.client.file_lock import lock_file
 
-from servicekit.db import snapshot_orders
+from servicekit.runtime import snapshot_orders
 
 URL_PREFIX = "sqlite:///"
 WAIT_SECONDS = 10  # For the writers' queue, and for SQLite's own lock. After it, the backup tries again.
@@ -74,7 +74,7 @@ def _holding(database: sqlite3.Connection, path: Path) -> Iterator[None]:
 
 @contextmanager
 def _turn_among_writers(path: Path) -> Iterator[None]:
-    """Wait in the queue of `sqlite_lock`, whose writers would otherwise keep overtaking. Raises Busy after WAIT_SECONDS."""
+    """Wait in the queue of `db.sqlite_lock`, whose writers would otherwise keep overtaking. Raises Busy after WAIT_SECONDS."""
 
     def give_up(*_: object) -> NoReturn:
         raise snapshot_orders.Busy
