@@ -25,7 +25,7 @@ class CommentInput(serializers.Serializer[Any]):
     id = IdField()
     article_id = IdField()
     parent_id = IdField(required=False, allow_null=True, default=None)
-    content = serializers.CharField(max_length=CONTENT_MAX)
+    content = serializers.CharField(max_length=CONTENT_MAX, trim_whitespace=False)
     writer_id = IdField()
     created_at = serializers.DateTimeField()
 

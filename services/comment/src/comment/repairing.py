@@ -24,7 +24,7 @@ class RepairInput(serializers.Serializer[Any]):
 
     id = IdField()
     remove = serializers.BooleanField(default=False)
-    content = serializers.CharField(max_length=CONTENT_MAX, required=False)
+    content = serializers.CharField(max_length=CONTENT_MAX, trim_whitespace=False, required=False)
     writer_id = IdField(required=False)
 
 

@@ -17,7 +17,7 @@ from django.core.management.base import CommandError
 from board_web.importing import json_lines, mail
 from board_web.importing.message import Message
 
-BYTES_MAX = 40_000_000  # Of one message with its files. Parsing a mail takes four times that much memory.
+BYTES_MAX = 40_000_000  # Of a line of JSON, or a mail with its files. Parsing a mail takes four times that much memory.
 GZIP_MAGIC = b"\x1f\x8b"
 # Python's `email` package has no exception of its own for malformed input, and raises any of these.
 PARSE_ERRORS = (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError)
@@ -72,7 +72,7 @@ def read(path: Path, file: BufferedReader, complain: Complain) -> Iterator[tuple
 def _detect_format(path: Path, first_line: bytes) -> _Format:
     if first_line.lstrip().startswith(b"{"):
         directory = path.parent.resolve()
-        return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory, BYTES_MAX))
+        return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory))
     if mail.SEPARATOR.match(first_line):
         return _Format(begins_message=mail.SEPARATOR.match, parse=mail.parse)
     raise CommandError(f"{path} is neither an mbox nor JSON Lines; if it is a ZIP file, unpack it first")

@@ -27,9 +27,10 @@ class Identity:
     name: str
 
     @classmethod
-    def of_sender(cls, name: str, address: str) -> "Identity":
+    def of_sender(cls, name: str, address: str, address_key: str = "") -> "Identity":
+        """An export gives `address_key` in place of the address of an author who was imported there."""
         address = address.lower()
-        return cls(digest(address or ("name", name)), _shown_name(name, address))
+        return cls(address_key or digest(address or ("name", name)), _shown_name(name, address))
 
     @classmethod
     def of_author(cls, author: Author) -> "Identity":
@@ -40,25 +41,25 @@ class Identity:
         return digest(self.address_key, self.name)
 
 
-def author_for(*, name: str, address: str, time: datetime) -> Author | None:
+def author_for(*, name: str, address: str, time: datetime, address_key: str = "") -> Author | None:
     """Get or create the author of a message that was sent at `time`. Return None if staff have erased this author."""
-    author = find(name=name, address=address)
+    author = find(name=name, address=address, address_key=address_key)
     if author is not None and author.is_importing:
         return author
-    identity = Identity.of_sender(name, address)
+    identity = Identity.of_sender(name, address, address_key)
     with unit_of_work():
         # The update finds no row if a sweep or staff have just deleted it.
         if author is not None and Author.objects.filter(pk=author.pk).update(is_importing=True, address_key=identity.address_key):
             author.refresh_from_db()
             return author
-        if is_erased(name=name, address=address):
+        if is_erased(name=name, address=address, address_key=address_key):
             return None
         return _create(identity, time)
 
 
-def find(*, name: str, address: str) -> Author | None:
+def find(*, name: str, address: str, address_key: str = "") -> Author | None:
     """Return the existing author that `author_for` would return, without writing anything."""
-    identity = Identity.of_sender(name, address)
+    identity = Identity.of_sender(name, address, address_key)
     author = Author.objects.filter(key=identity.key).first()
     if author is not None:
         return author
@@ -68,8 +69,8 @@ def find(*, name: str, address: str) -> Author | None:
     return old_author
 
 
-def is_erased(*, name: str, address: str) -> bool:
-    return ErasedAuthor.objects.filter(key=Identity.of_sender(name, address).key).exists()
+def is_erased(*, name: str, address: str, address_key: str = "") -> bool:
+    return ErasedAuthor.objects.filter(key=Identity.of_sender(name, address, address_key).key).exists()
 
 
 def is_known(address: str) -> bool:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
 from django.conf import settings
 from django.utils import translation
@@ -12,7 +13,7 @@ from django.utils.translation import gettext as _
 from board_web import picture_sizes
 from board_web.importing import fitting
 from board_web.importing.files import FileStore, zipped
-from board_web.importing.message import Message, markdown_of
+from board_web.importing.message import File, Message, markdown_of
 from board_web.markup.picture_addresses import Address
 from board_web.pictures.attaching import FILES_MAX, NAME_SHOWN
 from board_web.pictures.refusals import NotTaken
@@ -54,7 +55,7 @@ class ContentBuilder:
         self._files: list[_StoredFile] = []
         self._file_by_position: dict[int, _StoredFile] = {}
 
-    def build(self, markdown: str, files: list[tuple[str, bytes]], heading: str) -> str:
+    def build(self, markdown: str, files: list[File], heading: str) -> str:
         """`markdown` is the message's text as it is published, and `heading` is a line of plain text to put above it."""
         self._store_files(files)
         text = _FILE_LINK.sub(self._resolve_link, markdown)
@@ -70,17 +71,20 @@ class ContentBuilder:
                 content = self._shortened(text, heading)
         return content
 
-    def _store_files(self, files: list[tuple[str, bytes]]) -> None:
+    def _store_files(self, files: list[File]) -> None:
         named_files = [(self._public_name(name), data) for name, data in files]
         # A text from another board may show as many files as it has room for.
         count_max = self._limit // LINK_LENGTH_MIN if self._message.is_verbatim else FILES_MAX
         for position, (name, data) in enumerate(named_files[:count_max]):
-            stored = self._store_file(name, data)
+            stored = self._store_file(name, _read(data))
             if stored is not None:
                 self._file_by_position[position] = stored
-        if others := named_files[count_max:]:
+        others = named_files[count_max:]
+        if sum(_size(data) for _name, data in others) > picture_sizes.BYTES_MAX:
+            self.losses += [f"{name} is not imported: there are over {count_max} files" for name, _data in others]
+        elif others:
             self.remarks.append(f"it has over {count_max} files, so the last {len(others)} are in {MORE_FILES_NAME}")
-            self._store_file(MORE_FILES_NAME, zipped(others))
+            self._store_file(MORE_FILES_NAME, zipped([(name, _read(data)) for name, data in others]))
 
     def _public_name(self, name: str) -> str:
         _stem, dot, extension = name.rpartition(".")
@@ -168,6 +172,14 @@ class ContentBuilder:
         else:
             note = _("(Import note: the quotations are shortened.)")
         return fitting.fit(_paragraphs(note, self._loss_note(), *links), self._limit * 9 // 10).text
+
+
+def _read(data: bytes | Path) -> bytes:
+    return data.read_bytes() if isinstance(data, Path) else data
+
+
+def _size(data: bytes | Path) -> int:
+    return data.stat().st_size if isinstance(data, Path) else len(data)
 
 
 def _paragraphs(*texts: str) -> str:

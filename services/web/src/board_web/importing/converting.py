@@ -90,7 +90,7 @@ class Converter:
         if entry is not None and self._repairs.is_finished(entry):
             self.spool.add(spooled, needs_placing=False)
             self.report.totals.skipped += 1
-        elif authors.is_erased(name=message.name, address=message.address):
+        elif authors.is_erased(name=message.name, address=message.address, address_key=message.address_key):
             self.report.leave_out(spooled, "staff have erased its author")
         else:
             self.spool.add(spooled, needs_placing=True)
@@ -137,7 +137,9 @@ class Converter:
             self._texts(placement, spooled, self._dry_run_files_of(message))
             self._count(placement.entry)
             return
-        author = authors.author_for(name=message.name, address=message.address, time=message.time)
+        author = authors.author_for(
+            name=message.name, address=message.address, address_key=message.address_key, time=message.time
+        )
         if author is None:
             self.report.leave_out(spooled, "staff have erased its author")
             return
@@ -151,7 +153,7 @@ class Converter:
     def _dry_run_files_of(self, message: Message) -> DryRunFiles:
         sender = (message.name, message.address)
         if sender not in self._dry_run_files:
-            author = authors.find(name=message.name, address=message.address)
+            author = authors.find(name=message.name, address=message.address, address_key=message.address_key)
             self._dry_run_files[sender] = DryRunFiles(adding.used_bytes(author.user) if author else 0)
         return self._dry_run_files[sender]
 

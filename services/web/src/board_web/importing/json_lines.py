@@ -1,7 +1,8 @@
-"""Parses one line of a JSON Lines archive into a message, and reads the files that it names. docs/import.md has the fields."""
+"""Parses one line of a JSON Lines archive into a message, and finds the files that it names. docs/import.md has the fields."""
 
 import json
 import re
+from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path, PureWindowsPath
 from typing import Any
@@ -11,6 +12,7 @@ from board_rules.reading.policy import AUDIENCES
 from rest_framework import serializers
 from servicekit.outbox.publishing import now
 
+from board_web import picture_sizes
 from board_web.importing import mail
 from board_web.importing.message import Message
 
@@ -31,6 +33,7 @@ class LineInput(serializers.Serializer[Any]):
     parent = serializers.CharField(default="", allow_blank=True)
     author = serializers.CharField(default="", trim_whitespace=False)
     email = serializers.CharField(default="", allow_blank=True)
+    email_digest = serializers.RegexField("^[0-9a-f]{32}$", default="")
     title = serializers.CharField(default="", trim_whitespace=False)
     text = serializers.CharField(default="", trim_whitespace=False)
     markdown = serializers.BooleanField(default=False)
@@ -50,8 +53,8 @@ class _UnusableFile(Exception):
     """Says why a file is left out. The post shows the reason, so it must not have a path of the server."""
 
 
-def parse(raw: bytes, directory: Path, bytes_max: int) -> Message:
-    """Return the line's message, with up to `bytes_max` of files from the resolved `directory`. Raises ValueError."""
+def parse(raw: bytes, directory: Path) -> Message:
+    """Return the line's message, with the paths of its files in the resolved `directory`. Raises ValueError."""
     given = _given_fields(raw)
     form = LineInput(data=given)
     if not form.is_valid():
@@ -63,6 +66,7 @@ def parse(raw: bytes, directory: Path, bytes_max: int) -> Message:
         time=line["date"],
         name=line["author"],
         address=line["email"].lower(),
+        address_key=line["email_digest"],
         subject=line["title"],
         text=line["text"],
         files=[],
@@ -72,7 +76,7 @@ def parse(raw: bytes, directory: Path, bytes_max: int) -> Message:
         is_verbatim=line["verbatim"],
         readers=line["readers"],
     )
-    positions = _add_files(message, line["files"], directory, bytes_max)
+    positions = _add_files(message, line["files"], directory)
     if message.is_markdown:
         message.text = _link_attachments(message.text, positions)
     return message
@@ -86,19 +90,17 @@ def _given_fields(raw: bytes) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value not in ("", None)}
 
 
-def _add_files(message: Message, paths: list[str], directory: Path, bytes_max: int) -> dict[str, int]:
+def _add_files(message: Message, paths: list[str], directory: Path) -> dict[str, int]:
     """Add each file to the message's files or to its losses. Returns the position in `message.files` by path."""
     positions = {}
-    room = bytes_max
     for path in dict.fromkeys(paths):
         try:
-            content = _locate(path, directory, room).read_bytes()
+            file = _locate(path, directory)
         except _UnusableFile as reason:
             message.losses.append(f"{_public_name(path)} is not imported: {reason}")
             continue
-        room -= len(content)
         positions[path] = len(message.files)
-        message.files.append((Path(path).name, content))
+        message.files.append((Path(path).name, file))
     return positions
 
 
@@ -108,7 +110,7 @@ def _public_name(path: str) -> str:
     return parts.name if parts.anchor else path
 
 
-def _locate(path: str, directory: Path, bytes_max: int) -> Path:
+def _locate(path: str, directory: Path) -> Path:
     """Return the place of a file that can be read. Raises _UnusableFile."""
     try:
         file = (directory / path).resolve()
@@ -116,8 +118,8 @@ def _locate(path: str, directory: Path, bytes_max: int) -> Path:
             raise _UnusableFile("it is outside the archive's directory")
         if not file.is_file():
             raise _UnusableFile("the archive's directory has no such file")
-        if file.stat().st_size > bytes_max:
-            raise _UnusableFile("it is too large")
+        if file.stat().st_size > picture_sizes.BYTES_MAX:
+            raise _UnusableFile(f"it has more than {picture_sizes.MEGABYTES_MAX} MB")
         file.open("rb").close()
     except (OSError, RuntimeError) as error:  # Before Python 3.13, a loop of symbolic links is a RuntimeError.
         raise _UnusableFile("it cannot be read") from error
@@ -127,11 +129,20 @@ def _locate(path: str, directory: Path, bytes_max: int) -> Path:
 def _link_attachments(text: str, positions: dict[str, int]) -> str:
     """Replace each link destination that is one of the paths by `attachment:N`, where N is its position."""
 
-    def replacement(link: re.Match[str]) -> str:
-        destination = link["bracketed"] or link["bare"]
+    def attachment(destination: str) -> str | None:
         for path in (destination, unquote(destination).removeprefix("./")):
             if path in positions:
-                return f"{link['before']}attachment:{positions[path]}"
-        return link[0]
+                return f"attachment:{positions[path]}"
+        return None
 
-    return _LINK_DESTINATION.sub(replacement, text)
+    return replace_destinations(text, attachment)
+
+
+def replace_destinations(markdown: str, replace: Callable[[str], str | None]) -> str:
+    """Give each link and picture the destination that `replace` returns for its present one. None leaves it as it is."""
+
+    def replacement(link: re.Match[str]) -> str:
+        destination = replace(link["bracketed"] or link["bare"])
+        return link[0] if destination is None else link["before"] + destination
+
+    return _LINK_DESTINATION.sub(replacement, markdown)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
+from pathlib import Path
 
 from board_rules.masks import mask, unmask
 
@@ -28,6 +29,8 @@ _CONTROLS = re.compile("[\x00-\x08\x0e-\x1f\ud800-\udfff]")
 _LINE = re.compile(r"(?P<quotes>(?:>(?![^\s>]<) ?)*)(?P<indent>\s*)(?P<rest>.*)")  # >_< is no quotation.
 # What Markdown could interpret: within a line, and at its start.
 _MARKS = re.compile(r"[*`|]|~(?=~)|(?<![^\W_])_|_(?![^\W_])|\](?=[(:])|<(?=\w+:)|^[-+#>]|^=(?==)|(?:(?<=^\d)|(?<=^\d\d))[.)]")
+# A name, and the content or its place on disk. An album may be too large to be in memory at once.
+File = tuple[str, bytes | Path]
 
 
 @dataclass
@@ -39,13 +42,14 @@ class Message:
     address: str  # In lower case; it may be empty.
     subject: str
     text: str
-    files: list[tuple[str, bytes]]  # Names and contents. In Markdown, the link destination `attachment:0` means the first.
+    files: list[File]  # In Markdown, the link destination `attachment:0` means the first.
     problems: list[str]  # Remarks for the command's report.
     is_markdown: bool = False
     losses: list[str] = field(default_factory=list)  # What is missing from the text. Both the post and the report say it.
     is_mail: bool = True  # Only mails are threaded by their subjects, and have footers.
     is_verbatim: bool = False  # The title and the text stay exactly as they are, with any addresses in them.
     readers: str = ""  # Who could read it on the board that exported it.
+    address_key: str = ""  # The digest of the address, from a board that knew no more of this author.
 
 
 def without_addresses(text: str, is_author: Callable[[str], bool]) -> str:

@@ -13,7 +13,7 @@ from typing import Any
 
 from servicekit.upkeep.importing import StoredText
 
-from board_web.importing.message import Message
+from board_web.importing.message import File, Message
 from board_web.importing.models import Entry
 
 _ENTRY_COLUMNS = [field.attname for field in Entry._meta.concrete_fields]
@@ -82,7 +82,7 @@ class Spool:
     def message(self, key: str) -> Spooled | None:
         return next(self._objects("SELECT data FROM message WHERE key = ?", key), None)
 
-    def files(self, key: str) -> list[tuple[str, bytes]]:
+    def files(self, key: str) -> list[File]:
         return list(next(self._objects("SELECT files FROM message WHERE key = ?", key)))
 
     def has_address(self, address: str) -> bool:
