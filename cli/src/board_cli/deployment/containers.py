@@ -21,7 +21,7 @@ BROKERS_DIRECTORY = "/brokers"  # The brokers' data directories are mounted here
 # The commands that work in a container. The others need the supervisor or a checkout.
 COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads", "import"),
-    *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account"),
+    *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account", "export"),
 )
 COMPOSE_COMMANDS = (*COMMANDS, "drill")
 BROKER_PORT, WORKER_PORT, POSTGRES_PORT = 19092, 8010, 5432  # The ports on the network of a Compose project.

@@ -46,6 +46,7 @@ INSTALLED_APPS = [
     "board_web.members",
     "board_web.pictures",
     "board_web.importing",
+    "board_web.exporting",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",

@@ -1,0 +1,75 @@
+"""Turns posts and comments into the JSON objects that `importing.json_lines` reads."""
+
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import Any
+
+from board_rules.text_limits import CONTENT_MAX
+
+from board_web.exporting import people
+from board_web.exporting.files import BoardFiles
+from board_web.exporting.spool import Board, Comment, Post
+from board_web.markup.picture_addresses import escaped
+from board_web.ui.people import EMPTY_TITLE
+
+AUTHORS_CACHED = 10_000
+NOBODY = "…"  # The author of a placeholder.
+Line = dict[str, Any]
+
+
+class BoardLines:
+    def __init__(self, board: Board, files: BoardFiles) -> None:
+        self._board = board
+        self._files = files
+        self._author_fields = lru_cache(AUTHORS_CACHED)(people.author_fields)
+
+    def of_post(self, post: Post) -> Iterator[Line]:
+        """Yield the post. If it has no room for its poll's results, a first comment has them."""
+        line = self._common_fields(post) | self._author_fields(post.writer_id)
+        if people.has_left(post.writer_id):
+            yield line | {"title": EMPTY_TITLE, "text": ""}
+            return
+        linked = self._files.link(post.content, post.id)
+        post_line = line | {"title": post.title, "text": linked.text, "files": linked.paths}
+        if post.poll is None:
+            yield post_line
+            return
+        table = _poll_table(post.poll)
+        if len(f"{post.content}\n\n{table}") <= CONTENT_MAX:
+            yield post_line | {"text": f"{linked.text}\n\n{table}"}
+        else:
+            yield post_line
+            yield line | {"id": f"{line['id']}-poll", "parent": line["id"], "text": table}
+
+    def of_comment(self, comment: Comment) -> Line:
+        """A deleted or hidden comment becomes a placeholder, so that its replies keep their place."""
+        parent = f"comment-{comment.parent_id}" if comment.parent_id else f"post-{comment.article_id}"
+        line = self._common_fields(comment) | {"parent": parent}
+        if comment.is_hidden:
+            return line | {"author": NOBODY, "text": "*This comment was hidden by staff.*"}
+        if comment.writer_id is None or people.has_left(comment.writer_id):
+            return line | {"author": NOBODY, "text": "*This comment was deleted.*"}
+        linked = self._files.link(comment.content, comment.article_id)
+        return line | self._author_fields(comment.writer_id) | {"text": linked.text, "files": linked.paths}
+
+    def _common_fields(self, text: Post | Comment) -> Line:
+        kind = "post" if isinstance(text, Post) else "comment"  # Two services make the ids, so a number alone may repeat.
+        return {
+            "id": f"{kind}-{text.id}",
+            "date": text.created_at,
+            "readers": self._board.readers,  # Every line has it, so that a part of the file is as private as the whole.
+            "markdown": True,
+            "verbatim": True,
+        }
+
+
+def _poll_table(poll: dict[str, Any]) -> str:
+    """Return the results in Markdown. The article service gives no `voter_ids` for a poll with hidden names."""
+    rows = [f"| {escaped(poll['question'])} | Votes |", "|---|---|"]
+    for result in poll["results"]:
+        votes = str(result["count"])
+        if result["voter_ids"]:
+            names = ", ".join(people.name_of(voter_id) for voter_id in result["voter_ids"])
+            votes += f" ({escaped(names)})"
+        rows.append(f"| {escaped(result['text'])} | {votes} |")
+    return "\n".join([*rows, "", f"Participants: {poll['voter_count']}"])

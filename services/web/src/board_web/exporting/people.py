@@ -1,0 +1,63 @@
+"""What an export says about people: the authors of texts, and the member list."""
+
+import csv
+from typing import IO
+
+from django.utils import timezone
+
+from board_web.accounts import selectors
+from board_web.accounts.models import User
+from board_web.importing.authors import Identity
+from board_web.importing.models import Author
+from board_web.markup.direction import one_line
+from board_web.pages.views.polls import FORMULA
+
+FORMER_MEMBER = "former member"
+COLUMNS = ("Name", "Email", "Status", "Role", "Joined")
+
+
+def has_left(user_id: int) -> bool:
+    """Whether the account is deleted. The services may still have its texts for a while, but no page shows them."""
+    return selectors.names_of([user_id])[user_id] == selectors.LEFT
+
+
+def name_of(user_id: int) -> str:
+    name = selectors.names_of([user_id])[user_id]
+    if name == selectors.LEFT:
+        return FORMER_MEMBER
+    return name or f"user {user_id}"
+
+
+def author_fields(user_id: int) -> dict[str, str]:
+    """Return the fields of a line that name its author, and by which they can claim it after an import."""
+    fields = {"author": name_of(user_id)}
+    member = User.objects.filter(id=user_id).first()
+    if member is not None and member.email:
+        fields["email"] = member.email
+    imported = Author.objects.filter(pk=user_id).first()
+    if imported is not None:
+        fields["email_digest"] = Identity.of_author(imported).address_key
+    return fields
+
+
+def write_members(file: IO[str]) -> int:
+    """Write the accounts as CSV, and return their number."""
+    file.write("\N{BYTE ORDER MARK}")  # Without it, Excel would garble Korean.
+    csv.writer(file).writerow(COLUMNS)
+    writer = csv.writer(file, quoting=csv.QUOTE_ALL)
+    count = 0
+    for member in User.objects.order_by("id").iterator():
+        role = "staff" if member.is_staff else "member"
+        joined = timezone.localdate(member.created_at).isoformat()
+        cells = member.name, member.email, _status(member), role, joined
+        writer.writerow(FORMULA.sub(r"\1'", one_line(cell)) for cell in cells)
+        count += 1
+    return count
+
+
+def _status(member: User) -> str:
+    if member.is_suspended:
+        return "suspended"
+    if member.is_waiting:
+        return "pending"
+    return "active"
