@@ -58,6 +58,7 @@ nav:
   - Club:
       - The club guide: docs/club.md
       - Import an archive: docs/import.md
+      - Export a club: docs/export.md
       - Members: docs/members.md
       - Notifications and mail: docs/notifications.md
       - Pictures and attachments: docs/pictures.md

@@ -44,7 +44,7 @@ WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checko
 COMMAND_GROUPS = {
     "run": ("up", "down", "status", "seed"),
     "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
-    "data": ("backup", "restore", "import", "purge", "move-uploads", "verify", "republish", "jobs"),
+    "data": ("backup", "restore", "import", "export", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
     "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", "release", *EDITING_COMMANDS),
@@ -256,6 +256,9 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     archive.add_argument("files", type=file_or_stream, nargs="+", metavar="FILE", help="also gzipped, or - for standard input")
     archive.add_argument("--board", required=True, metavar="NAME", help="the board as in its address, such as free for /b/free")
     archive.add_argument("--dry-run", action="store_true", help="print the report, and write nothing to the board")
+    archive.add_argument("--from", dest="source", metavar="NAME", help="which board of an export (default: that of --board)")
+    export = add("export", "Write the boards, in the format that import reads, and the member list into one ZIP file.")
+    export.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     move = add("move-uploads", "Move the pictures and exports to an S3 bucket, or back. After an interruption, run it again.")
     move.add_argument("to", metavar="TO", help="s3://bucket/prefix, or the word directory")
     move.add_argument("--from", dest="source", metavar="FROM", help="in containers: the place that the board used before")

@@ -6,6 +6,7 @@ The steps are management commands, which exchange files in a work directory. Eac
 import argparse
 import shutil
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -23,6 +24,7 @@ from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
+from board_cli.upkeep import exports
 from board_cli.upkeep.republishing import follow
 
 # The further lines of the summary, by the names of web's totals. One whose number is 0 is not printed.
@@ -43,6 +45,12 @@ class _Steps:
     work: Path
     board_id: str
     progress: Progress
+
+    def unpack(self, path: Path, slug: str) -> Path:
+        """Return the JSON Lines file of this board in an export, and any other archive as it is."""
+        if not exports.is_zip(path):
+            return path
+        return exports.unpack(path, slug, Path(tempfile.mkdtemp(dir=self.work)), self.progress)
 
     def convert(self, files: list[Path], *, is_dry_run: bool) -> dict[str, int]:
         """Write the records and the report into the work directory, and return the totals."""
@@ -84,7 +92,9 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         with closing(Board.of(layout)) as board, terminal.progress() as progress, _work_directory(layout) as work:
             steps = _Steps(layout, work, _board_id(board, arguments.board), progress)
-            totals = steps.convert(_archives(arguments.files, work), is_dry_run=is_dry_run)
+            source = getattr(arguments, "source", None) or arguments.board
+            files = [steps.unpack(path, source) for path in _archives(arguments.files, work)]
+            totals = steps.convert(files, is_dry_run=is_dry_run)
             with (work / "problems").open(encoding="utf-8") as problems:
                 for problem in problems:
                     terminal.say(problem.rstrip())
@@ -117,6 +127,7 @@ def _work_directory(layout: Layout) -> Iterator[Path]:
     work = layout.data / "import"
     held = lock.take(layout.data / "import.lock")
     try:
+        shutil.rmtree(work, ignore_errors=True)  # A killed import may have left a whole unpacked export.
         work.mkdir(mode=0o700, exist_ok=True)
         yield work
     finally:
