@@ -1,4 +1,4 @@
-"""The destinations of a backup: standard output, or a new file that gets its name only when it is complete and on disk."""
+"""The destinations of a backup or export: standard output, or a new file that is named only when it is complete and on disk."""
 
 import errno
 import fcntl
@@ -27,11 +27,11 @@ class NoRoom(CliError):
 
 
 @contextmanager
-def standard_output() -> Iterator[Write]:
+def standard_output(command: str = "backup") -> Iterator[Write]:
     """Yield a function that writes to standard output. Raises CliError if that is a terminal, and OSError if a write fails."""
     if sys.stdout.isatty():
         program = PROGRAM.replace(" --rm ", " --rm -T ")  # Under Docker Compose, -T turns the container's terminal off.
-        raise CliError(f"an archive is not written to a terminal; send it to a file: {program} backup - > FILE")
+        raise CliError(f"an archive is not written to a terminal; send it to a file: {program} {command} - > FILE")
     with open(sys.stdout.fileno(), "wb", closefd=False) as file:
         if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             with suppress(OSError):  # The file belongs to another user, or its file system has no modes.
@@ -40,14 +40,16 @@ def standard_output() -> Iterator[Write]:
 
 
 @contextmanager
-def new_file(path: Path, data: Path, *, reserve_bytes: int = 0, verify: Callable[[Path], None] | None = None) -> Iterator[Write]:
+def new_file(
+    path: Path, data: Path, *, reserve_bytes: int = 0, verify: Callable[[Path], None] | None = None, command: str = "backup"
+) -> Iterator[Write]:
     """Yield a function that writes a new file, which only its owner can read and which gets its name when it is complete.
 
     It leaves `reserve_bytes` free, and on the disk of `data`, the board's directory, at least what the board needs.
     `verify` gets the temporary file when that is on disk, and raises to discard it.
     Raises NoRoom, CliError if the path is unusable, or OSError.
     """
-    _check(path)
+    _check(path, command)
     remove_dead_drafts(path.parent)
     if path.parent.stat().st_dev == data.stat().st_dev:
         reserve_bytes = max(reserve_bytes, FREE_BYTES_MIN)
@@ -61,7 +63,7 @@ def new_file(path: Path, data: Path, *, reserve_bytes: int = 0, verify: Callable
                 if reserve_bytes and shutil.disk_usage(path.parent).free < reserve_bytes + len(chunk):
                     raise NoRoom(
                         f"the disk of {path} is too full: its last {reserve_bytes // 2**20} MiB must stay free; "
-                        "no backup was made. Free some space, or choose another disk"
+                        f"no {command} was made. Free some space, or choose another disk"
                     )
                 file.write(chunk)
 
@@ -70,7 +72,7 @@ def new_file(path: Path, data: Path, *, reserve_bytes: int = 0, verify: Callable
             sync(Path(draft))
             if verify is not None:
                 verify(Path(draft))
-            _give_name(draft, path)
+            _give_name(draft, path, command)
     finally:
         Path(draft).unlink(missing_ok=True)
     _sync_name(path)
@@ -87,13 +89,13 @@ def _sync_name(path: Path) -> None:
             raise
 
 
-def _check(path: Path) -> None:
+def _check(path: Path, command: str) -> None:
     if path.is_dir():
         raise CliError(f"{path} is a directory; name a new file, such as {path / 'board.zip'}")
     if os.path.lexists(path):
-        raise CliError(f"{path} exists already, and a backup replaces nothing; choose another name, or remove it")
+        raise CliError(f"{path} exists already, and the {command} replaces nothing; choose another name, or remove it")
     if containers.is_inside() and not any(os.path.ismount(parent) for parent in path.parents[:-1]):
-        raise CliError(f"{path} would be gone with this container; use: {containers.piped_command('backup - > FILE')}")
+        raise CliError(f"{path} would be gone with this container; use: {containers.piped_command(f'{command} - > FILE')}")
     if not path.parent.is_dir():
         raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 
@@ -107,10 +109,10 @@ def remove_dead_drafts(directory: Path) -> None:
                 draft.unlink()
 
 
-def _give_name(draft: str, path: Path) -> None:
+def _give_name(draft: str, path: Path, command: str) -> None:
     """Publish the file by a hard link, which unlike a rename never replaces another file. FAT has no links, and gets a rename."""
     try:
         os.link(draft, path)
     except OSError:
-        _check(path)
+        _check(path, command)
         os.rename(draft, path)
