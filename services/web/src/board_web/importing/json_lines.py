@@ -30,7 +30,7 @@ _LINK_DESTINATION = re.compile(
 class LineInput(serializers.Serializer[Any]):
     id = serializers.CharField()
     date = serializers.DateTimeField()
-    parent = serializers.CharField(default="", allow_blank=True)
+    parent = serializers.CharField(default="", allow_blank=True)  # type: ignore[assignment] # a serializer has its own `parent`
     author = serializers.CharField(default="", trim_whitespace=False)
     email = serializers.CharField(default="", allow_blank=True)
     email_digest = serializers.RegexField("^[0-9a-f]{32}$", default="")
