@@ -49,9 +49,13 @@ def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
     return len(batch), articles.count()
 
 
-def articles_hand_over(*, author_id: int, writer_id: int, by: Caller) -> tuple[int, int]:
-    """Give a batch of an imported author's articles to an account. Returns how many were given, and how many remain."""
-    if by.id != author_id or not is_imported(author_id):
+def articles_hand_over(*, author_id: int, writer_id: int, by: Caller, by_service: bool = False) -> tuple[int, int]:
+    """Give a batch of an imported author's articles to an account. Returns how many were given, and how many remain.
+
+    A service may also give an account's articles back to an imported author.
+    """
+    is_return = by_service and is_imported(writer_id)
+    if by.id != author_id or not (is_imported(author_id) or is_return):
         raise PermissionDenied("only an imported author may hand articles over")
     articles = Article.objects.filter(writer_id=author_id)
     with unit_of_work():

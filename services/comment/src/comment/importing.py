@@ -59,9 +59,13 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
     return len(comments)
 
 
-def comments_hand_over(*, author_id: int, writer_id: int, by: Caller) -> tuple[int, int]:
-    """Give a batch of an imported author's comments to an account. Returns how many were given, and how many remain."""
-    if by.id != author_id or not is_imported(author_id):
+def comments_hand_over(*, author_id: int, writer_id: int, by: Caller, by_service: bool = False) -> tuple[int, int]:
+    """Give a batch of an imported author's comments to an account. Returns how many were given, and how many remain.
+
+    A service may also give an account's comments back to an imported author.
+    """
+    is_return = by_service and is_imported(writer_id)
+    if by.id != author_id or not (is_imported(author_id) or is_return):
         raise PermissionDenied("only an imported author may hand comments over")
     comments = Comment.objects.filter(writer_id=author_id, deleted=False)
     with unit_of_work():

@@ -8,6 +8,7 @@ from rest_framework.exceptions import NotAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest import service_key
 from servicekit.rest.fields import ID, ContainingField
 from servicekit.rest.identity import HandOverInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
@@ -63,5 +64,8 @@ class CommentsView(APIView):
     def patch(self, request: Request, writer_id: int) -> Response:
         """Give a batch of an imported author's comments to an account. It needs the author's token, which only web can sign."""
         body = body_of(request, HandOverInput)
-        removed, remaining = importing.comments_hand_over(author_id=writer_id, by=caller_of(request), **body)
+        by_service = service_key.is_valid(request.META.get(service_key.META_NAME, ""))
+        removed, remaining = importing.comments_hand_over(
+            author_id=writer_id, by=caller_of(request), by_service=by_service, **body
+        )
         return Response({"removed": removed, "remaining": remaining})
