@@ -118,3 +118,14 @@ def test_removal_stops_when_the_suspension_is_lifted(
     # The suspension ends now.
     User.objects.filter(id=member.id).update(suspended_until=timezone.now())
     assert not removals.resume_all() and len(services.now.articles) == 1 and not Removal.objects.exists()
+
+
+def test_removal_stops_when_the_suspension_is_lifted_after_the_worker_has_read_the_job(
+    join: Join, services: BoardServices
+) -> None:
+    now = timezone.now()
+    member = User.objects.create(id=1, name="minji", folded_name="minji", created_at=now, suspended_reason="Spam")
+    services.article(writer_id="1")
+    job = Removal.objects.create(user=member, started_at=now, watch_until=now)
+    User.objects.update(suspended_reason="")
+    assert not removals.run_round(job) and len(services.now.articles) == 1

@@ -28,7 +28,9 @@ from board_web.accounts.models import Departure, User
 from board_web.accounts.services import email_change
 from board_web.clients import writings
 from board_web.clients.http import Refused, ask
-from board_web.importing.claims import HandOver
+from board_web.importing.authors import author_for
+from board_web.importing.claims import HandOver, finish_import
+from board_web.importing.erasing import author_erase, erase_unused
 from board_web.importing.models import Author, digest
 from board_web.mail import subscriptions
 from board_web.moderation.models import Block, Report
@@ -42,6 +44,7 @@ from peers.valkey import ValkeyServer
 from service_suite import HOST, ROOT, ServiceProcess, free_ports
 from servicekit.ids import first_imported_id
 from servicekit.outbox.publishing import now
+from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.erasing.waiting import NotErased
 
 pytestmark = pytest.mark.full
@@ -307,3 +310,53 @@ def test_confirming_an_imported_authors_address_takes_over_their_texts_and_files
     account_eraser.AccountEraser().erase_due(threading.Event())
     assert not any(page for user in (stand_in, story.ghost()) for page in writings.comments(user))
     assert list(writings.articles(stand_in)) == [[]] and not Author.objects.exists()
+
+
+def test_archive_outlasts_a_rejected_sign_up_and_goes_when_staff_erase_its_author(
+    story: Story, services: BoardServices, service_urls: dict[str, str], settings: Any, tmp_path: Path
+) -> None:
+    settings.MEDIA_ROOT = tmp_path
+    author = author_for(name="Wanda", address="wanda@example.org", time=now())
+    file = attachment_add(author.user, SimpleUploadedFile("a.txt", b"minutes"), "a.txt")
+    story.post(author.user, "history")
+    story.comment(author.user, "history", file.address.markdown("a"))
+    finish_import()
+    for kind in (story.articles, story.comments):  # Without the service key, nobody passes texts off as an imported author's.
+        with pytest.raises(Refused, match="403"):
+            ask("PATCH", kind.replace("/v1/", f"/v1/writers/{story.jun.id}/"), user=story.jun, body={"writer_id": str(author.pk)})
+
+    # Release 1.0.0 handed texts over to waiting accounts too.
+    wanda = User.objects.create(id=7, name="wanda", folded_name="wanda", email="wanda@example.org", created_at=now())
+    subscriptions.confirm(wanda)
+    HandOver().run_once(threading.Event())
+    assert len(next(writings.articles(wanda))) == 1
+    wanda.is_waiting = True
+    wanda.save()
+
+    take_comment_service_down(services, settings)
+    with pytest.raises(Unavailable, match="wanda is not deleted"):
+        leaving.account_delete(wanda, by=story.olga)
+    settings.COMMENT_URL = service_urls["COMMENT_URL"]
+    leaving.account_delete(wanda, by=story.olga)
+    account_eraser.AccountEraser().erase_due(threading.Event())
+    assert len(next(writings.articles(author.user))) == len(next(writings.comments(author.user))) == 1
+    assert [path.parent.name for path in tmp_path.rglob("*.txt")] == [str(author.pk)]
+
+    author_erase(author, by=story.olga, reason="asked for it")
+    account_eraser.AccountEraser().erase_due(threading.Event())
+    assert next(writings.articles(author.user)) == next(writings.comments(author.user)) == list(tmp_path.rglob("*.txt")) == []
+
+
+def test_imported_authors_name_goes_with_the_last_text(story: Story, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("board_web.clients.board.outbox", lambda url: {})  # These services run without Kafka.
+    author = author_for(name="Wanda", address="", time=now())
+    story.post(author.user, "history")
+    story.comment(author.user, "monologue", "old")
+    story.comment(story.jun, "monologue", "a reply, which keeps a placeholder", parent="old")
+    finish_import()
+    for url in (f"{story.articles}/{story.ids['history']}", f"{story.comments}/{story.ids['old']}"):
+        erase_unused(now())
+        assert Author.objects.exists()
+        ask("DELETE", url, user=author.user)
+    erase_unused(now())
+    assert not Author.objects.exists()

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from board_rules import mentions
 from cachetools import TTLCache
-from django.db.models import Case, Q, Value, When
+from django.db.models import Case, Q, QuerySet, Value, When
 from django.db.models.functions import Coalesce
 from django.utils import timezone
 
@@ -40,6 +40,17 @@ def user_by_name(name: str) -> User | None:
     """Find a user by name, ignoring case and character width."""
     folded = fold(name)
     return User.objects.filter(folded_name=folded).first() if could_be_stored(folded) else None
+
+
+def imported_authors() -> QuerySet[User]:
+    """Return the rows that stand in for imported authors whose texts are no member's."""
+    return User._base_manager.filter(author__isnull=False, author__member_id=None)
+
+
+def imported_authors_named(name: str) -> QuerySet[User]:
+    """Find imported authors by their name, which several may share, or by "#" and an id."""
+    name = name.replace("\0", " ").strip()
+    return imported_authors().filter(Q(author__name__iexact=name) | Q(folded_name=name))
 
 
 def names_near(typed: str) -> list[str]:

@@ -26,6 +26,7 @@ class AddedByPages(TypedDict, total=False):
 
     writer: str  # The author's name.
     has_page: bool  # Whether the author has a profile page to link to.
+    by_imported_author: bool  # The author has a name, but no account.
     picture_hash: str
     is_emptied: bool  # The author has deleted the post's title and text, or has left.
     is_blocked: bool  # The reader has blocked the author.

@@ -7,7 +7,7 @@
 from dataclasses import dataclass
 from datetime import datetime
 
-from django.db.models import Q, QuerySet
+from django.db.models import F, Q, QuerySet
 from servicekit.ids import IMPORT_STEP, first_imported_id
 from servicekit.outbox.publishing import now, unit_of_work
 
@@ -50,6 +50,8 @@ def author_for(*, name: str, address: str, time: datetime, address_key: str = ""
     with unit_of_work():
         # The update finds no row if a sweep or staff have just deleted it.
         if author is not None and Author.objects.filter(pk=author.pk).update(is_importing=True, address_key=identity.address_key):
+            # A sweep that has stalled during the whole import sees by the version that its findings are outdated.
+            User._base_manager.filter(id=author.pk).update(version=F("version") + 1)
             author.refresh_from_db()
             return author
         if is_erased(name=name, address=address, address_key=address_key):

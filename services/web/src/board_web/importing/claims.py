@@ -1,17 +1,23 @@
-"""Gives an imported author's texts and files to the member who confirms their address. Each step can be repeated."""
+"""Gives an imported author's texts and files to the member who confirms their address.
 
+A claim sets the author's `member_id` and `due_at`. The worker then does the hand-over, each step of which can be repeated, and
+clears `due_at`. Until then, no sweep removes a file of the author or of the member (see `holds`).
+"""
+
+import logging
 import threading
 from collections.abc import Iterator
-from contextlib import suppress
 
 from django.core.files.storage import default_storage
-from django.db.models import F
+from django.db import IntegrityError
+from django.db.models import F, QuerySet
 from servicekit.outbox.idling import wake_after_commit
 from servicekit.outbox.leadership import LeaderPeriodic
-from servicekit.outbox.publishing import now
+from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts.models import User
+from board_web.accounts.models import Departure, User
 from board_web.clients.http import Refused, ask
 from board_web.importing import authors, names
 from board_web.importing.models import Author, digest
@@ -20,15 +26,38 @@ from board_web.pictures import removing, uses
 from board_web.pictures.models import Picture, file_name
 from board_web.uploads import operations
 
+log = logging.getLogger(__name__)
+INTERVAL_SECONDS = 2.0
+
 
 def claim(user: User, **_: object) -> None:
-    """Make the user's texts under their confirmed address theirs, unless somebody who shares the address was first."""
+    """Give the user the texts of their own names under their confirmed address. A waiting account gets nothing."""
     if user.is_waiting:
         return
     of_address = authors.sharing(digest(user.email.lower()))
     own_names = names.own_names(user.name, set(of_address.values_list("name", flat=True)))
-    of_address.filter(name__in=own_names, member_id=None).update(member_id=user.id, due_at=now())
+    for author in of_address.filter(name__in=own_names):
+        assign(author, user)
+
+
+def claim_on_approval(user: User, **_: object) -> None:
+    if _confirmed().filter(user=user).exists():
+        claim(user)
+    wake_after_commit()  # A hand-over that release 1.0.0 began may have waited for the approval.
+
+
+def assign(author: Author, member: User) -> None:
+    """Start a hand-over, unless the author is a member's already."""
+    address_key = authors.Identity.of_author(author).address_key  # A row that has it is not taken for a claim of 1.0.0.
+    Author.objects.filter(pk=author.pk, member_id=None).update(member_id=member.id, due_at=now(), address_key=address_key)
     wake_after_commit()
+
+
+def candidates_for(author: Author) -> list[User]:
+    """Return the members who have confirmed the author's address."""
+    address_key = authors.Identity.of_author(author).address_key
+    members = (subscription.user for subscription in _confirmed().filter(user__is_waiting=False))
+    return [member for member in members if digest(member.email.lower()) == address_key]
 
 
 def finish_import() -> None:
@@ -36,40 +65,115 @@ def finish_import() -> None:
     Picture.objects.filter(owner__author__isnull=False, seen_at=None).update(seen_at=now())
     Author.objects.filter(is_importing=True).update(is_importing=False)
     Author.objects.exclude(member_id=None).update(due_at=now())
-    for subscription in Subscription.objects.filter(confirmed_email=F("user__email")).order_by("since"):
+    for subscription in _confirmed():
         claim(subscription.user)
     wake_after_commit()
 
 
+def _confirmed() -> QuerySet[Subscription]:
+    """Return the subscriptions of those who have confirmed their present address, in the order in which they did."""
+    return Subscription.objects.filter(confirmed_email=F("user__email")).select_related("user").order_by("since")
+
+
 def hand_over(author: Author, member_id: int) -> Iterator[None]:
-    """Move the files and then the texts, yielding after each step. Raises Refused, Unavailable or OSError."""
-    began, member, pictures = now(), User.objects.filter(id=member_id).first(), Picture.objects.filter(owner=author.user)
-    for picture in pictures.all() if member else ():  # If the account is deleted, the sweep removes them after the texts.
-        for path in {picture.address.path, picture.address.page_path}:
-            with suppress(FileNotFoundError), default_storage.open(picture.file_name(path)) as file:
-                operations.replace(default_storage, file_name(member_id, path), file)
-        pictures.filter(id=picture.id).update(owner=member, seen_at=None, created_at=now())  # A draft, until its text follows.
-        yield
-    removing.remove_files_of(author.pk, kept=pictures.values_list("id", flat=True), before=began)
+    """Move the texts and then their files, yielding after each step. Raises Refused, Unavailable or OSError."""
+    yield from _move_texts(author.user, member_id)
+    member = User.objects.filter(id=member_id).first()
+    if member is not None:  # The files of a deleted account stay behind, and the sweep removes them.
+        used_ids = uses.ids_used_by(member)
+        for picture in Picture.objects.filter(owner=author.user):
+            if picture.id in used_ids:  # Any other file is that of a deleted text, or of one that an import has yet to add.
+                _move_file(picture, member)
+                yield
+        uses.note_seen(member, used_ids)
+    # If an import has added texts meanwhile, it has changed `due_at`, and the hand-over runs again.
+    Author.objects.filter(pk=author.pk, due_at=author.due_at).update(due_at=None)
+
+
+def hand_back(applicant: User) -> None:
+    """Return to the archive what release 1.0.0 gave to a waiting account. Raises Refused, Unavailable or OSError.
+
+    A waiting account cannot write or change its address, so all that it has comes from one author.
+    """
+    claimed = Author.objects.filter(member_id=applicant.id)
+    author = claimed.first()
+    if author is None:
+        return
+    _require_waiting(applicant)
+    for _ in _move_texts(applicant, author.pk, headers=service_key.headers()):
+        _require_waiting(applicant)
+    for picture in Picture.objects.filter(owner=applicant):
+        _move_file(picture, author.user)
+    with unit_of_work():
+        if _hold_if_waiting(applicant):
+            claimed.update(member_id=None, due_at=None)
+    _require_waiting(applicant)
+
+
+def _hold_if_waiting(applicant: User) -> bool:
+    """Keep sweeps off the files, and return whether the account still waits. If not, the worker hands everything over again."""
+    with unit_of_work():
+        is_waiting = User.objects.select_for_update().filter(id=applicant.id, is_waiting=True).exists()
+        Author.objects.filter(member_id=applicant.id).update(due_at=now())
+        wake_after_commit()
+    return is_waiting
+
+
+def _require_waiting(applicant: User) -> None:
+    if not _hold_if_waiting(applicant):
+        raise Unavailable(f"somebody else has just decided about {applicant.name}")
+
+
+def _move_texts(writer: User, new_writer_id: int, headers: dict[str, str] | None = None) -> Iterator[None]:
+    """Change the writer of all posts and comments, yielding after each batch."""
+    body = {"writer_id": str(new_writer_id)}
     for kind in uses.KINDS:
-        url = f"{uses.service_url(kind)}/v1/writers/{author.pk}/{kind}"
-        while ask("PATCH", url, user=author.user, body={"writer_id": str(member_id)}).body["remaining"]:
+        url = f"{uses.service_url(kind)}/v1/writers/{writer.id}/{kind}"
+        has_more = True
+        while has_more:
+            has_more = ask("PATCH", url, user=writer, body=body, headers=headers).body["remaining"] > 0
             yield
-    if member:
-        uses.note_seen(member, uses.ids_used_by(member))
-    Author.objects.filter(pk=author.pk, due_at=author.due_at).update(due_at=None)  # An import may have added more meanwhile.
+
+
+def _move_file(picture: Picture, new_owner: User) -> None:
+    """Copy the files, change the row, and delete the originals, so that the row names complete files at every moment."""
+    for path in {picture.address.path, picture.address.page_path}:
+        operations.duplicate(default_storage, picture.file_name(path), file_name(new_owner.id, path))
+    with unit_of_work():
+        Picture.objects.filter(id=picture.id, owner_id=picture.owner_id).update(owner=new_owner, seen_at=now())
+    removing.remove_files(picture)
 
 
 class HandOver(LeaderPeriodic):
+    """Does the hand-overs that are due. One that fails is tried again, and does not keep the others waiting."""
+
     name = "imported authors"
 
     def __init__(self) -> None:
-        super().__init__(2.0, errors=(Refused, Unavailable, OSError))
+        super().__init__(INTERVAL_SECONDS)
+        self._failed_ids: set[int] = set()
 
     def needs_polling(self) -> bool:
-        return False
+        return bool(self._failed_ids)
 
     def run_once(self, stop: threading.Event) -> None:
-        for author in Author.objects.exclude(due_at=None):
-            if author.member_id and any(stop.is_set() for _ in hand_over(author, author.member_id)):
+        waiting_ids = User.objects.filter(is_waiting=True).values("id")
+        failed_ids = set()
+        for author in Author.objects.exclude(due_at=None).exclude(member_id__in=waiting_ids).order_by("pk"):
+            try:
+                self._finish(author, stop)
+            except (Refused, Unavailable, OSError, IntegrityError) as error:  # IntegrityError: the member has just left.
+                if author.pk not in self._failed_ids:
+                    log.warning("the texts of imported author %s are not all handed over yet, will retry: %s", author.pk, error)
+                failed_ids.add(author.pk)
+        self._failed_ids = failed_ids
+
+    def _finish(self, author: Author, stop: threading.Event) -> None:
+        if author.member_id is None or stop.is_set():
+            return
+        for _ in hand_over(author, author.member_id):
+            if stop.is_set():
                 return
+        # If the member left while an import was adding these texts, they need another round of the account's erasure.
+        if Departure.objects.filter(user_id=author.member_id).update(due_at=now()):
+            wake_after_commit()

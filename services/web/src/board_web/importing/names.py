@@ -30,6 +30,8 @@ def agree(first: str, second: str) -> bool:
     second_words = _words(second)
     if not first_words or not second_words:
         return False
+    if "".join(_word_list(first)) == "".join(_word_list(second)):  # Only the spaces differ.
+        return True
     return _abbreviates(first_words, second_words) or _abbreviates(second_words, first_words)
 
 
@@ -48,7 +50,11 @@ def _abbreviates(short: set[str], full: set[str]) -> bool:
 
 
 def _words(name: str) -> set[str]:
+    return set(_word_list(name))
+
+
+def _word_list(name: str) -> list[str]:
     """Return a name's words in lower case, without accents and punctuation."""
     decomposed = unicodedata.normalize("NFKD", name.casefold())
     unaccented = "".join(character for character in decomposed if not unicodedata.combining(character))
-    return set(re.findall(r"[^\W_]+", unicodedata.normalize("NFC", unaccented)))
+    return re.findall(r"[^\W_]+", unicodedata.normalize("NFC", unaccented))

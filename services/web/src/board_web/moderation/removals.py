@@ -25,7 +25,7 @@ from board_web.moderation.models import Removal
 
 log = logging.getLogger(__name__)
 WATCH = timedelta(seconds=30)  # How long to keep checking: the user can write until the services learn of revoked tokens.
-# Rounds are short, because staff wait for their page during the first, and a lifted suspension is noticed only between rounds.
+# Rounds are short, because staff wait for their page during the first.
 ROUND_SECONDS = 1.0
 # The worker ignores a job for this long, because the staff's request runs the first round.
 HEAD_START = timedelta(seconds=3)
@@ -51,9 +51,12 @@ def run_round(removal: Removal) -> bool:
     has_more, has_failed = True, False
     # If the deciding user is no longer staff, act as the suspended user, who may always remove their own texts.
     actor = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
-    row = Removal.objects.filter(user_id=removal.user_id)
+    row = Removal.objects.filter(user_id=removal.user_id, started_at=removal.started_at)
     batches = writings.remove_in_batches((*COUNTED, "votes"), removal.user_id, by=actor, reason=removal.reason)
     while has_more and time.monotonic() < deadline:
+        current = row.select_related("user").first()
+        if current is None or not current.user.is_suspended:  # Staff may lift the suspension between any two batches.
+            return False
         removed_counts, errors, has_more = next(batches)
         if any(removed_counts.values()):
             row.update(**{kind: F(kind) + count for kind, count in removed_counts.items() if kind in COUNTED})
@@ -74,7 +77,8 @@ def resume_all() -> bool:
     # Skip only the jobs that have just started. A start in the future was stored before the clock was set back.
     for removal in unfinished.exclude(started_at__range=(now - HEAD_START, now)).select_related("user", "staff"):
         if not removal.user.is_suspended:
-            removal.delete()
+            # After a new suspension, the row is another job.
+            Removal.objects.filter(user_id=removal.user_id, started_at=removal.started_at).delete()
             continue
         try:
             revoking.announce()  # Copies the token revocations to Valkey, where the services read them.

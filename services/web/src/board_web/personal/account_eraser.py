@@ -17,7 +17,7 @@ from django.contrib.sessions.models import Session
 from django.db.models import Q
 from servicekit.db import plain_sql
 from servicekit.outbox.leadership import LeaderPeriodic
-from servicekit.outbox.publishing import now
+from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
@@ -91,7 +91,9 @@ def _round(departure: Departure) -> Iterator[None]:
     """Remove the user's data, yielding after each step. Raises Refused, Unavailable or OSError if a step fails."""
     for author in Author.objects.filter(member_id=departure.user_id):  # Imported texts may not all be the user's yet.
         yield from hand_over(author, departure.user_id)
-        author.delete()
+        # A running import may add more texts, and only this row says that they have to be removed too.
+        with unit_of_work():
+            Author.objects.filter(pk=author.pk, is_importing=False, due_at=None).delete()
     remove_files_of(departure.user_id)
     export_files.remove_strays()  # Deletes the user's data export, whose row is gone.
     # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.

@@ -4,10 +4,12 @@ Only the id remains, in a `Departure` row. The name becomes available again, bec
 """
 
 from servicekit.outbox.publishing import now, publish
-from servicekit.rest.problems import FieldForbidden
+from servicekit.rest.problems import FieldForbidden, Unavailable
 
 from board_web.accounts import events, limits, selectors, standing
 from board_web.accounts.models import Departure, FirstStaff, User
+from board_web.clients.http import Refused
+from board_web.importing import claims
 from board_web.moderation import reports
 
 
@@ -15,11 +17,17 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
     """Delete an account. `by` is the user, a member of staff, or None for the operator (who runs the server).
 
     Raises standing.LastStaff if no staff would be left, BadInput if an argument is not valid, PermissionDenied if `by` may not do
-    this, and NotFound if the account does not exist.
+    this, and NotFound if the account does not exist. Raises Unavailable if a waiting account has imported texts that cannot be
+    returned to the archive now, which alone needs other services.
     """
     user_id = user.id
     is_own = by == user
     decision = standing.draft("delete_account", user, by, reason)  # A moderation log entry, saved unless `is_own`.
+    if user.is_waiting:
+        try:
+            claims.hand_back(user)
+        except (Refused, Unavailable, OSError) as error:
+            raise Unavailable(f"{user.name} is not deleted, because imported texts would be lost; try again: {error}") from error
     required_staff = None if is_own and not user.is_staff else by  # Members need no staff rights to delete their own account.
     # `deciding` opens a transaction, locks the rows of user and staff, and checks that `required_staff`, if any, is staff.
     with standing.deciding(user, required_staff) as is_last_staff:

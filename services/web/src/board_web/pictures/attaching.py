@@ -1,5 +1,6 @@
 """Handles pictures and attachments that are submitted with the form of a post or comment, as happens without JavaScript."""
 
+from datetime import timedelta
 from typing import Any
 
 from django.core.files.uploadedfile import UploadedFile
@@ -76,4 +77,5 @@ def alt_of(request: HttpRequest) -> str:
 
 def note_posted(user: User, form: Form) -> None:
     """Mark the pictures in a saved text as posted. They are then no longer drafts, and are removed once no text uses them."""
-    uses.note_seen(user, uses.ids_in(form.cleaned_data["content"]))
+    # `seen_at` has to change even if it is recent, because that stops a sweep which has just found the picture unused.
+    uses.note_seen(user, uses.ids_in(form.cleaned_data["content"]), precision=timedelta(0))

@@ -4,6 +4,8 @@ It runs hourly in the worker, and in each purge, the job that erases deleted con
 copy of the reported text. Until that copy is erased, its pictures' files stay as evidence (`ReportedPicture`), even without a
 `Picture` row. `Picture.seen_at` is when a text last used the picture, or None for a draft. A file is stored as
 `pictures/<owner id>/<picture id>…`. A failing storage raises OSError, and a failing service Refused or Unavailable.
+
+A sweep may stall between looking and deleting, so each deletion checks its condition again.
 """
 
 import threading
@@ -23,6 +25,7 @@ from servicekit.upkeep.erasing.waiting import NotErased
 from board_web.accounts.models import Departure, User
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.importing import holds
 from board_web.markup.picture_addresses import ID_LENGTH
 from board_web.moderation.models import ReportedPicture
 from board_web.pictures import uses
@@ -39,23 +42,59 @@ def remove(picture: Picture) -> None:
     """Delete a picture's row, and its files unless a report retains them."""
     with transaction.atomic():
         Picture.objects.filter(id=picture.id).delete()
-    if ReportedPicture.objects.filter(picture_id=picture.id).exists():
-        return
+    remove_files(picture)
+
+
+def remove_files(picture: Picture) -> None:
+    """Delete the files of a picture whose row is gone or has another owner now, unless a report retains them."""
     for path in {picture.address.path, picture.address.page_path}:
-        default_storage.delete(picture.file_name(path))
+        if not _is_needed(picture.owner_id, picture.id):  # A repeated upload gets the same id, and may have a row by now.
+            default_storage.delete(picture.file_name(path))
+
+
+def _is_needed(owner_id: int, picture_id: str) -> bool:
+    """Return whether a row or a report needs this picture's files in this owner's directory."""
+    if Picture.objects.filter(id=picture_id, owner_id=owner_id).exists():
+        return True
+    return ReportedPicture.objects.filter(picture_id=picture_id, owner_id=owner_id).exists()
 
 
 def remove_unused(owner: User, *, at_once: bool = False) -> None:
     """Remove the owner's unused pictures. With `at_once`, those that were once posted get no grace period."""
     # Read the pictures before the texts, so that a picture posted in between still counts as a draft.
-    pictures = list(Picture.objects.filter(owner=owner))
+    pictures = list(Picture.objects.filter(owner=owner).select_related("owner"))
+    if holds.is_held(owner.id):
+        return
     used_ids = uses.ids_used_by(owner)
     uses.note_seen(owner, used_ids & {picture.id for picture in pictures})
     removable = [picture for picture in pictures if picture.id not in used_ids and _is_due(picture, at_once=at_once)]
-    if removable:
-        _require_intact_databases()
+    if not removable:
+        return
+    _require_intact_databases()
+    # The texts are read a page at a time, so one reading can miss a picture that is moved from one text to another.
+    used_ids = uses.ids_used_by(owner)
     for picture in removable:
-        remove(picture)
+        if picture.id not in used_ids and _delete_row_if_unchanged(picture):
+            remove_files(picture)
+
+
+@transaction.atomic
+def _delete_row_if_unchanged(picture: Picture) -> bool:
+    """Delete the row unless the picture was posted, handed over or imported again since it was read. Return whether it was."""
+    owner = User._base_manager.select_for_update().filter(id=picture.owner_id).first()
+    if owner is None or owner.version != picture.owner.version or holds.is_held(owner.id):
+        return False
+    unchanged = Picture.objects.filter(id=picture.id, owner=owner, seen_at=picture.seen_at, created_at=picture.created_at)
+    deleted_count, _ = unchanged.delete()
+    return deleted_count > 0
+
+
+def has_no_texts(owner: User) -> bool:
+    """Return whether it is certain that no post or comment is the owner's. Raises Refused or Unavailable."""
+    if uses.has_texts(owner):
+        return False
+    _require_intact_databases()
+    return True
 
 
 def _is_due(picture: Picture, *, at_once: bool) -> bool:
@@ -71,27 +110,29 @@ def _require_intact_databases() -> None:
 
 
 def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime | None = None) -> None:
-    """Delete a user's files, except those of `kept` and of reported pictures. With `before`, delete only older ones."""
+    """Delete a user's files, except those of `kept` and of reported pictures.
+
+    With `before`, delete only stray files that are older than that.
+    """
     directory = f"{DIRECTORY}/{owner_id}"
-    kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
+    kept = set(kept)
     for name in listed(default_storage, directory)[1]:  # Like `Storage.listdir`, `listed` returns (directories, files).
         path = f"{directory}/{name}"
+        picture_id = name[:ID_LENGTH]
+        if picture_id in kept or ReportedPicture.objects.filter(owner_id=owner_id, picture_id=picture_id).exists():
+            continue
         with suppress(FileNotFoundError):
-            if name[:ID_LENGTH] not in kept and (before is None or default_storage.get_modified_time(path) < before):
+            if before is None or (default_storage.get_modified_time(path) < before and _is_stray(path)):
                 default_storage.delete(path)
 
 
 def remove_released(owner_id: int, picture_ids: set[str]) -> None:
     """A report no longer needs these pictures: delete the files of those that have neither a row nor another report."""
     directory = f"{DIRECTORY}/{owner_id}"
-    kept_ids = {
-        *Picture.objects.filter(id__in=picture_ids).values_list("id", flat=True),
-        *ReportedPicture.objects.filter(picture_id__in=picture_ids).values_list("picture_id", flat=True),
-    }
-    deleted_ids = picture_ids - kept_ids
     for name in listed(default_storage, directory)[1]:
-        if name[:ID_LENGTH] in deleted_ids:
-            default_storage.delete(f"{directory}/{name}")
+        path = f"{directory}/{name}"
+        if name[:ID_LENGTH] in picture_ids and _is_stray(path):
+            default_storage.delete(path)
 
 
 def _remove_strays() -> None:
@@ -135,11 +176,12 @@ def erase_unused(began: datetime) -> None:
 
 def _is_stray(name: str) -> bool:
     """Return whether a file belongs to an account, existing or deleted (a `Departure` row), but to no picture or report."""
-    _, owner_id, file = name.split("/")
-    picture_id = file[:ID_LENGTH]
-    if Picture.objects.filter(id=picture_id).exists() or ReportedPicture.objects.filter(picture_id=picture_id).exists():
+    _, directory, file = name.split("/")
+    owner_id = int(directory)
+    # A hand-over changes the row before it ends its hold, so the hold has to be read first.
+    if holds.is_held(owner_id) or _is_needed(owner_id, file[:ID_LENGTH]):
         return False
-    return _is_known_owner(int(owner_id))
+    return _is_known_owner(owner_id)
 
 
 def _is_known_owner(owner_id: int) -> bool:

@@ -130,21 +130,24 @@ def ids_used_by(owner: User) -> set[str]:
     return {picture_id for text in texts for picture_id in ids_in(text["content"])}
 
 
+def has_texts(owner: User) -> bool:
+    """Return whether the user has any post or comment, even a hidden one. Raises Refused or Unavailable."""
+    return any(next(_pages(kind, owner, None, page_size=1)) for kind in KINDS)
+
+
 def service_url(kind: str) -> str:
     return str(settings.ARTICLE_URL if kind == ARTICLES else settings.COMMENT_URL)
 
 
-def _pages(kind: str, owner: User, containing: str) -> Iterator[list[Article | Comment]]:
+def _pages(kind: str, owner: User, containing: str | None, page_size: int = PAGE_SIZE) -> Iterator[list[Article | Comment]]:
     """Yield pages of the owner's texts with this substring. The request is made as the owner, so it finds hidden ones too."""
-    query = {"containing": containing, "page_size": PAGE_SIZE, "scope": "all" if kind == COMMENTS else None}
+    query = {"containing": containing, "page_size": page_size, "scope": "all" if kind == COMMENTS else None}
     return pages_of(owner, f"{service_url(kind)}/v1/writers/{owner.id}/{kind}", query)
 
 
-def note_seen(owner: User, picture_ids: set[str]) -> None:
+def note_seen(owner: User, picture_ids: set[str], *, precision: timedelta = SEEN_PRECISION) -> None:
     """Record that these pictures are used in a text of this user. Pictures of other users are ignored."""
-    outdated_rows = Picture.objects.filter(
-        Q(seen_at=None) | Q(seen_at__lt=now() - SEEN_PRECISION), owner=owner, id__in=picture_ids
-    )
+    outdated_rows = Picture.objects.filter(Q(seen_at=None) | Q(seen_at__lt=now() - precision), owner=owner, id__in=picture_ids)
     if outdated_rows.exists():
         with write_lock():
             outdated_rows.update(seen_at=now())

@@ -21,7 +21,7 @@ AVATARS_MAX = 1024  # The size of the cache of rendered avatars.
 
 
 def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) -> None:
-    """Set `writer`, `has_page`, `by_staff` and `picture_hash` on each item that has a `writer_id`.
+    """Set `writer`, `has_page`, `by_imported_author`, `by_staff` and `picture_hash` on each item that has a `writer_id`.
 
     Authors from before accounts existed are shown by number. The texts of a deleted account are blanked, even while a service
     still has them. A post whose text was deleted gets `is_emptied` and a translated title. `reader` is the logged-in user, whose
@@ -34,6 +34,7 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
         name, item["by_staff"], item["picture_hash"] = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
         item["has_page"] = bool(name) and not is_imported(item["writer_id"])
+        item["by_imported_author"] = bool(name) and not item["has_page"]
         if name == selectors.LEFT:  # The account was deleted.
             _blank_out(item)
         elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):
@@ -47,6 +48,11 @@ def _blank_out(item: dict[str, Any]) -> None:
         item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
     else:
         item["deleted"] = True  # An item without a title is a comment.
+
+
+def has_name(item: Mapping[str, Any]) -> bool:
+    """Return whether an item's `writer` is a person's name, and not a placeholder such as "former member"."""
+    return bool(item.get("has_page") or item.get("by_imported_author"))
 
 
 def link(item: dict[str, Any]) -> SafeString:

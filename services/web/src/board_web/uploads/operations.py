@@ -1,9 +1,11 @@
 """File operations that work on both a directory and an S3 bucket, through Django's storage API. They raise OSError."""
 
 import hashlib
+import os
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from django.core.files import File
@@ -43,11 +45,36 @@ def walk(storage: Storage, directories: Iterable[str] = names.PATTERNS) -> Itera
 
 
 def replace(storage: Storage, name: str, content: "File[Any]") -> None:
-    """Store a file under exactly this name."""
-    # A bucket overwrites atomically. FileSystemStorage would pick another name if an interrupted attempt has left a file.
+    """Store a file under exactly this name. An existing file stays until the new one is complete."""
+    if not isinstance(storage, FileSystemStorage) or not storage.exists(name):
+        saved_name = storage.save(name, content)  # A bucket overwrites atomically.
+    else:
+        saved_name = _save_beside(storage, name, content)
+    if saved_name != name:
+        Path(storage.path(saved_name)).replace(storage.path(name))
+
+
+def _save_beside(storage: Storage, name: str, content: "File[Any]") -> str:
+    """Save under a free name, and return that. Nothing is left after a failure, or retries would fill the disk."""
+    free_name = storage.get_available_name(name)
+    try:
+        return storage.save(free_name, content)
+    except OSError:
+        storage.delete(free_name)
+        raise
+
+
+def duplicate(storage: Storage, name: str, new_name: str) -> None:
+    """Copy a file within a storage, durably enough for the original to be deleted. A missing file is skipped."""
+    try:
+        original = storage.open(name)
+    except FileNotFoundError:
+        return
+    with original:
+        replace(storage, new_name, original)
     if isinstance(storage, FileSystemStorage):
-        storage.delete(name)
-    storage.save(name, content)
+        with storage.open(new_name, "r+b") as written:
+            os.fsync(written.fileno())
 
 
 def probe(storage: Storage) -> None:

@@ -16,6 +16,7 @@ PLACES = {
     **dict.fromkeys(("moderation:queue", "moderation:closed", "moderation:copy"), "reports"),
     **dict.fromkeys(("moderation:article", "moderation:comment"), "reports"),
     **dict.fromkeys(("moderation:accounts", "moderation:account", "personal:reset-link"), "members"),
+    **dict.fromkeys(("staff:authors", "staff:author"), "members"),
     **dict.fromkeys(("pages:admission", "pages:invite", "staff:member-list"), "invitations"),
     "moderation:log": "log",
     "moderation:site": "look",

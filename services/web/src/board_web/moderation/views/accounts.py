@@ -31,6 +31,8 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
     name = request.GET.get("name", "")
     if person := user_by_name(name):
         return see_other(reverse("moderation:account", args=[person.name]))
+    if name and selectors.imported_authors_named(name).exists():
+        return no_account(request, name)
     suspended = User.objects.exclude(suspended_reason="").filter(Q(suspended_until=None) | Q(suspended_until__gt=timezone.now()))
     lists = {
         _("Newest accounts"): User.objects.order_by("-id")[:ACCOUNTS],
@@ -39,7 +41,19 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
     }
     # One query fills the cache for all avatars.
     selectors.people_of(account.id for accounts in lists.values() for account in accounts)
-    return render(request, "moderation/accounts.html", {"lists": lists, "name": name})
+    context = {"lists": lists, "name": name, "has_imported_authors": selectors.imported_authors().exists()}
+    return render(request, "moderation/accounts.html", context)
+
+
+def no_account(request: HttpRequest, name: str) -> HttpResponse:
+    """Answer staff who ask for a name that no account has: with the imported authors of this name, or else with 404."""
+    match list(selectors.imported_authors_named(name)[:2]):
+        case []:
+            return nobody(request)
+        case [author]:
+            return see_other(reverse("staff:author", args=[author.id]))
+        case _:
+            return see_other(reverse("staff:authors", query={"q": name}))
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -48,7 +62,7 @@ def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Show `person`'s account to the staff member `user`, with one form to suspend it and one for all other changes."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)  # The 404 page for an unknown user.
+        return no_account(request, name)
     is_suspension = request.POST.get("action") == "suspend"
     suspension = SuspendForm(request.POST if is_suspension else None)
     change = ReasonForm(request.POST if request.method == "POST" and not is_suspension else None, auto_id="change_%s")

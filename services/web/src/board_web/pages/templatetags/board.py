@@ -57,6 +57,7 @@ ROW = (
     "writer",
     "writer_id",
     "has_page",  # The author has a profile page.
+    "by_imported_author",
     "picture_hash",
     "by_staff",
     "picture",
@@ -71,6 +72,7 @@ COMMENT = (
     "writer",
     "writer_id",
     "has_page",
+    "by_imported_author",
     "picture_hash",
     "modified_at",
     "deleted",

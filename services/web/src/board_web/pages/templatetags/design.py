@@ -21,8 +21,9 @@ register.filter("colour", people.colour_of)
 @register.filter
 def avatar(who: User | dict[str, Any]) -> SafeString:
     """Render the avatar of a user, or of the author of an item to which `people.add_names` has added the author's fields."""
-    if isinstance(who, dict):  # Without `has_page`, the author has no account and so no initial.
-        return people.avatar(who.get("writer_id"), who["writer"] if who.get("has_page") else "", who.get("picture_hash") or "")
+    if isinstance(who, dict):
+        name = who["writer"] if people.has_name(who) else ""
+        return people.avatar(who.get("writer_id"), name, who.get("picture_hash") or "")
     return people.avatar(who.id, who.name, selectors.people_of([who.id])[who.id].picture_hash)
 
 

@@ -101,7 +101,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 def _participants(texts: list[Article | Comment]) -> list[Article | Comment]:
     """Return one item for each author whose name the page shows, up to PARTICIPANTS_MAX."""
     text_per_author = {text["writer_id"]: text for text in texts if not text.get("deleted")}.values()
-    return [text for text in text_per_author if text.get("has_page") and not text["is_blocked"]][:PARTICIPANTS_MAX]
+    return [text for text in text_per_author if people.has_name(text) and not text["is_blocked"]][:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:

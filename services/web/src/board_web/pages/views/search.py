@@ -14,6 +14,7 @@ from django.views.decorators.http import require_safe
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import selectors
+from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
@@ -52,7 +53,7 @@ def show(request: HttpRequest) -> HttpResponse:
     }
     query = {"q": typed["q"], "sort": typed["sort"] if typed["sort"] in SORTS else None, "page_size": ROWS}
     try:
-        results = board.search(query | _filters(typed) | {"cursor": request.GET.get("after")})
+        results = board.search(query | _filters(typed, user_of(request)) | {"cursor": request.GET.get("after")})
     except BadFilter as error:
         context["problem"] = str(error)
     except Refused as refusal:  # The service answered 4xx, as for an invalid cursor.
@@ -78,7 +79,7 @@ def _periods(since: str) -> dict[str, Any]:
     return names | ({since: since} if since and since not in names else {})
 
 
-def _filters(typed: dict[str, str]) -> Json:
+def _filters(typed: dict[str, str], reader: User | None) -> Json:
     """Convert the filters to the service's parameters. Raises BadFilter, or Unavailable if the boards are unknown."""
     filters: Json = {}
     if typed["in"]:
@@ -86,12 +87,24 @@ def _filters(typed: dict[str, str]) -> Json:
             raise BadFilter(_("There is no such board. Choose one from the list."))
         filters["board_id"] = chosen["id"]
     if typed["by"]:
-        if (person := selectors.user_by_name(typed["by"].removeprefix("@"))) is None:
-            raise BadFilter(_("Nobody has this name. Check its spelling, or leave the author empty."))
-        filters["writer_id"] = person.id
+        filters["writer_id"] = _writer(typed["by"].removeprefix("@"), reader).id
     if typed["since"]:
         filters["since"] = _since(typed["since"]).isoformat(timespec="seconds")
     return filters
+
+
+def _writer(name: str, reader: User | None) -> User:
+    """Find an account, or for staff an imported author, whose name may occur only on a private board. Raises BadFilter."""
+    person = selectors.user_by_name(name)
+    if person is not None:
+        return person
+    if reader is not None and reader.is_staff:
+        authors = list(selectors.imported_authors_named(name)[:2])
+        if len(authors) > 1:
+            raise BadFilter(_("Several imported authors have this name. Choose one in the staff area, under Members."))
+        if authors:
+            return authors[0]
+    raise BadFilter(_("Nobody has this name. Check its spelling, or leave the author empty."))
 
 
 def _since(typed: str) -> datetime:

@@ -14,11 +14,12 @@ from servicekit.rest.problems import NotFound, Unavailable
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
+from board_web.importing import counts
 from board_web.mail import smtp, subscriptions
 from board_web.mail.forms import offer
+from board_web.moderation.views.accounts import no_account
 from board_web.personal import export, leaving
 from board_web.personal.forms import DeleteForForm, EmailForm
-from board_web.ui.errors import nobody
 from board_web.ui.forms import ConfirmForm
 from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
@@ -87,7 +88,7 @@ def delete(request: HttpRequest, user: User) -> HttpResponse:
         else:
             logout(request)
             return see_other(reverse("personal:deleted"))
-    return form_page(request, "personal/delete.html", form, person=user, is_own=True)
+    return form_page(request, "personal/delete.html", form, person=user, is_own=True, imported=counts.of_account(user))
 
 
 @sensitive_post_parameters("password")
@@ -97,16 +98,20 @@ def delete_for(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Let staff delete the account of a user who cannot log in, such as a suspended member who asks for it."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)  # The 404 page for an unknown user.
+        return no_account(request, name)
     if person.is_staff:
         text = _("Staff delete their own accounts in the settings. To do it for them, take their staff status away first.")
         return notice(request, _("This account belongs to staff."), text, (_account_settings(), _("Settings")), 403)
     form = DeleteForForm(request.POST or None)
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
-        with suppress(NotFound):
-            leaving.account_delete(person, by=user, reason=form.cleaned_data["reason"])
-        return see_other(reverse("personal:deleted"))
-    return form_page(request, "personal/delete.html", form, person=person, is_own=False)
+        try:
+            with suppress(NotFound):
+                leaving.account_delete(person, by=user, reason=form.cleaned_data["reason"])
+        except Unavailable:
+            form.add_error(None, _("The account's imported texts could not be returned to the archive. Try again later."))
+        else:
+            return see_other(reverse("personal:deleted"))
+    return form_page(request, "personal/delete.html", form, person=person, is_own=False, imported=counts.of_account(person))
 
 
 @require_safe

@@ -3,7 +3,7 @@
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from servicekit.rest.problems import BadInput, NotFound
+from servicekit.rest.problems import BadInput, NotFound, Unavailable
 from servicekit.waiting import wait_until
 
 from board_web.accounts import selectors
@@ -28,7 +28,7 @@ class Command(BaseCommand):
             raise CommandError(f"nobody has signed up as {options['name']!r}")
         try:
             leaving.account_delete(user, by=None, reason=options["reason"])
-        except (BadInput, NotFound) as error:
+        except (BadInput, NotFound, Unavailable) as error:
             raise CommandError(str(error)) from error
         if wait_until(Departure.objects.filter(user_id=user.id, is_done=True).exists, WAIT_SECONDS, POLL_SECONDS):
             self.stdout.write(f"deleted {user.name} with all posts, comments and likes")

@@ -63,8 +63,10 @@ class Command(BaseCommand):
 def _compare(*, forget: bool) -> None:
     """Print the names of the missing files. With `forget`, also delete the pictures that they belong to."""
     missing = inventory.missing(default_storage)
-    for picture_id in set(missing.values()) if forget else ():
-        if picture := Picture.objects.filter(id=picture_id).first():
+    for name, picture_id in missing.items() if forget else ():
+        picture = Picture.objects.filter(id=picture_id).first()
+        # A hand-over may have moved the file to another owner's directory since the comparison.
+        if picture is not None and picture.file_name(name) == name and not default_storage.exists(name):
             removing.remove(picture)
     _answer(sorted(missing))
 
