@@ -283,7 +283,7 @@ FOR_STAFF = {
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
         /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
-        /mod/delete/{name} /a/{article_id}/announce""",
+        /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /a/{article_id}/announce""",
     ),
     *_routes("notification", "/v1/notices/{article_id} /v1/internal/mail"),
 }

@@ -889,7 +889,9 @@ class Steps:
             raise NothingToDo
         author, other = (Person(f"Author{run.number()}", address=run.marker("address"), is_imported=True) for _ in range(2))
         member = pick.choice(self._active()) if pick.random() < 0.3 else None
-        author.address = member.address if member else author.address
+        if member:
+            author.name = member.name
+            author.address = member.address
         post = Post(writer=author, board=board, topic=topic, title=run.marker("title"), content=run.marker("post"))
         post.comments.append(comment := Comment(writer=other, post=post, content=run.marker("comment")))
         messages = [
