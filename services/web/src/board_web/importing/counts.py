@@ -1,7 +1,7 @@
 """Counts imported posts and comments, for the pages that are about to delete them."""
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain
 
 from servicekit.ids import is_imported
 from servicekit.rest.problems import Unavailable
@@ -9,6 +9,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import writings
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Article, Comment
 from board_web.importing.models import Author
 
 REQUESTS_MAX = 100  # Somebody waits for the page.
@@ -29,13 +30,18 @@ def of_account(user: User) -> TextCount:
 
 
 def of_writers(writers: list[User]) -> TextCount:
-    pages = (page for writer in writers for page in chain(writings.articles(writer), writings.comments(writer)))
     text_ids: set[str] = set()
     try:
-        for request_count, page in enumerate(pages, start=1):
+        for request_count, page in enumerate(_pages(writers), start=1):
             text_ids.update(text["id"] for text in page if is_imported(text["id"]))
             if request_count == REQUESTS_MAX:
                 return TextCount(len(text_ids), is_complete=False)
     except (Refused, Unavailable):
         return TextCount(len(text_ids), is_complete=False)
     return TextCount(len(text_ids))
+
+
+def _pages(writers: list[User]) -> Iterator[Sequence[Article | Comment]]:
+    for writer in writers:
+        yield from writings.articles(writer)
+        yield from writings.comments(writer)
