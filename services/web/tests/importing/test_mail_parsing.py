@@ -6,7 +6,7 @@ import re
 import tracemalloc
 
 import pytest
-from board_web.importing import mail
+from board_web.importing import addresses, mail
 from board_web.importing.message import Message, markdown_of, without_addresses
 from board_web.markup import markdown
 from hypothesis import given, settings
@@ -27,6 +27,9 @@ def parse(headers: str | bytes, body: bytes = b"text") -> Message:
         *((KOREAN, "utf-8", named) for named in ("euc-kr", "us-ascii", "iso-8859-1", "")),
         *(("Ärger über Größe, 5 €", "cp1252", named) for named in ("iso-8859-1", "utf-8", "")),
         ("Привет всем", "koi8-r", "koi8-r"),
+        *(("Привет всем, встречаемся завтра в девять часов утра у вокзала.", encoding, "") for encoding in ("cp1251", "koi8-r")),
+        ("大家好，我们明天早上九点在火车站集合，请带好自己的午饭和水。", "gbk", ""),
+        ("สวัสดี", "cp874", "windows-874"),
     ],
 )
 def test_text_and_raw_headers_are_decoded_whatever_charset_is_named(text: str, encoding: str, named: str) -> None:
@@ -68,6 +71,30 @@ def test_encoded_words_may_split_a_character_or_be_damaged() -> None:
         ('From: "tom sue"@example.org', "", '"tom sue"@example.org'),
         *((f"From: tom{mark}sue@example.org", "", f"tom{mark}sue@example.org") for mark in "&!#$*/?^`{|}~"),
         ("From: tom&sue at example.org (Tom)", "Tom", "tom&sue@example.org"),
+        ('From: "Ann Lee" (via walk Mailing List) <walk@x.org>\nX-Original-From: a@y.org', "Ann Lee", "a@y.org"),
+        ('From: "Ann Lee" (via walk Mailing List) <walk@x.org>', "Ann Lee", ""),
+        ('From: "Ann Lee" (a@y.org via walk Mailing List) <walk@x.org>', "Ann Lee", "a@y.org"),
+        ('From: "walk Mailing List" (on behalf of Ann Lee) <walk@x.org>', "Ann Lee", ""),
+        ("From: Ann (über walk) <walk@x.org>\nList-Id: <walk.x.org>\nX-Original-From: Ann <a@y.org>", "Ann", "a@y.org"),
+        ("From: Ann (über walk) <walk@x.org>\nTo: walk@x.org\nX-Original-From: Ann <a@y.org>", "Ann", "a@y.org"),
+        ('From: "Cara Moss cara@y.org [walk]" <walk@x.org>', "Cara Moss", "cara@y.org"),
+        ('From: "cara@y.org [Walk]" <walk@yahoogroups.com>', "", "cara@y.org"),
+        ('From: "Cara [chair]" <cara@y.org>', "Cara [chair]", "cara@y.org"),
+        ('From: "Cara [chair]" <chair@y.org>', "Cara [chair]", "chair@y.org"),
+        ('From: "Ann via groups.io" <a.lee=y.org@groups.io>', "Ann", "a.lee@y.org"),
+        ('From: "Ann Via Lists.X.Org" <a=y.org@lists.x.org>', "Ann", "a@y.org"),
+        ("From: Ann Via Lee <a@y.org.INVALID>", "Ann Via Lee", "a@y.org"),
+        ("From: Ann <a=40y.org@dmarc.ietf.org>", "Ann", "a@y.org"),
+        ("From: Jo Kay via Walk <walk@x.org>\nReply-To: jk@y.org", "Jo Kay", "jk@y.org"),
+        ("From: Jo Kay via Walk <walk@x.org>\nReply-To: hiker@y.org\nX-Mailman-Version: 2.1", "Jo Kay", "hiker@y.org"),
+        ("From: Jo Kay via Walk <walk@x.org>\nReply-To: b@y.org\nCc: c@y.org\nX-Mailman-Version: 2.1", "Jo Kay", ""),
+        ("From: Jo Kay via Walk <walk@x.org>\nX-MailFrom: prvs=12ab=jo@y.org", "Jo Kay", "jo@y.org"),
+        ("From: Jo Kay via Walk <walk@x.org>\nX-Original-From: walk@x.org", "Jo Kay", ""),
+        ("From: Ann <walk@x.org>\nList-Post: <mailto:walk@x.org>", "Ann", ""),
+        ("From: Ann <walk-owner@x.org>\nX-BeenThere: walk@x.org", "Ann", ""),
+        ("From: Ann <walk@googlegroups.com>", "Ann", ""),
+        ("From: Ann <a@y.org>\nList-Post: <mailto:walk@x.org>\nReply-To: Ann <b@y.org>", "Ann", "a@y.org"),
+        ('From: "Ann \\"Boots\\"" <a@y.org>', 'Ann "Boots"', "a@y.org"),
     ],
 )
 def test_sender(headers: str, name: str, address: str) -> None:
@@ -89,7 +116,7 @@ def test_flowed_lines_are_joined_and_from_is_unescaped() -> None:
 def test_html_becomes_text_with_its_lines_quotations_and_links() -> None:
     body = b"""<style>p {}</style><div>1 &lt; 2<br>see
       <a href="https://example.org/map">the map</a></div><li>bus<blockquote><div>old</div></blockquote><script>x</script>"""
-    assert parse("Content-Type: text/html", body).text == "1 < 2\nsee the map (https://example.org/map)\n- bus\n\n> old"
+    assert parse("Content-Type: text/html", body).text == "1 < 2\nsee [the map](https://example.org/map)\n- bus\n\n  > old"
 
 
 def test_first_alternative_is_the_text_and_the_second_has_the_picture() -> None:
@@ -118,10 +145,30 @@ def test_first_alternative_is_the_text_and_the_second_has_the_picture() -> None:
         ("/u/kim%2540example.org/x /kim--at--example.org", "/u/…@…/x /…@…"),
         *((text, text) for text in ("https://example.org/@kim.lee", "if (i <n && a.size)", "(a) example.org")),
         ("look at example.org, @kim, 3@5", "look at example.org, @kim, 3@5"),
+        ("> To: pat.day at x.org\n> look at x.org", "> To: …@…\n> look at x.org"),
+        ("> *Cc:* a at x.org; B\n> b en x.org\n> *Subject:* look at x.org", "> *Cc:* …@…; B\n> …@…\n> *Subject:* look at x.org"),
+        ("To: a at x.org,\n b at\n x.org", "To: …@…,\n …@…"),
+        ("> Pat <\n> pat at x.org> schrieb", "> Pat <\n> …@…> schrieb"),
+        ("pat at x.org wrote:\npat@\n> x.org", "…@… wrote:\n…@…"),
+        ("pat at x.org<mailto:pat at x.org>", "…@…<mailto:…@…>"),
+        ("_pat_@x.org, <pat_ at x.org>, pat[at]x.org", "…@…, <…@…>, …@…"),
+        ("https://x.org/?a=1&email=pat%40x.org&b=2 http://pat@x.org/", "https://x.org/?a=1&email=…@…&b=2 http://…@…/"),
+        ("https://x.org/u/kim@example.org/a", "https://x.org/u/…@…/a"),
+        ("https://a.safelinks.protection.outlook.com/?url=https%3A%2F%2Fx.org%2Fa&data=1%7Cp%40x.org&b=0.", "https://x.org/a."),
+        *((url, url) for url in ("https://x.org/map@2x.png", "https://x.org/embed?src=c1%40group.calendar.google.com&a=1")),
+        ("[pat@x.org](https://x.org/a@b.js)pat@x.org", "[…@…](https://x.org/a@b.js)…@…"),
     ],
 )
 def test_addresses_are_removed(typed: str, shown: str) -> None:
-    assert without_addresses(typed, {"kim@example.org", "kim.lee@example.org"}.__contains__) == shown
+    is_author = {"kim@example.org", "kim.lee@example.org"}.__contains__
+    assert without_addresses(typed, is_author) == shown
+    assert without_addresses(markdown_of(typed), is_author) == markdown_of(shown)
+
+
+def test_link_that_loses_an_address_is_noticed() -> None:
+    link = "[calendar](https://x.org/embed?src=kim%40example.org)"
+    assert addresses.breaks_a_link(link, {"kim@example.org"}.__contains__)
+    assert not addresses.breaks_a_link(link, {"lee@example.org"}.__contains__)
 
 
 AROUND = st.lists(st.sampled_from([*" \n<>@./-+%&*\"'(가é1", " at ", "me", "a.bc", "a@b.cd", "%40", "x" * 300]), max_size=6).map(
@@ -175,3 +222,93 @@ def test_text_is_shown_as_typed(typed: str) -> None:
 
 def test_quotations_and_indentation_stay() -> None:
     assert markdown_of(">> a\n>b\n  c") == "> > a\n> b\n\xa0\xa0c"
+
+
+def shown_html(message: Message) -> str:
+    text = message.text if message.is_markdown else markdown_of(message.text)
+    return re.sub(r'\n| (?:rel|tabindex)="[^"]*"|</?t(?:head|body)>', "", markdown.render(without_addresses(text, bool)))
+
+
+@pytest.mark.parametrize(
+    ("written", "shown"),
+    [
+        ("<div>We meet.</div><div>Bring\nboots.<br></div><div><br></div>Bye", "<p>We meet.<br>Bring boots.</p><p>Bye</p>"),
+        ("<p class=MsoNormal>a<o:p></o:p><p class=MsoNormal>b<p class=MsoNormal>&nbsp;<p>c", "<p>a<br>b</p><p>c</p>"),
+        ("<p>Bring:</p><ul><li>tents<li>ropes</ul>", "<p>Bring:</p><ul><li>tents</li><li>ropes</li></ul>"),
+        ("<ol start=3><li>a</li><ul><li>b</ul><li>c</ol>", '<ol start="3"><li>a<ul><li>b</li></ul></li><li>c</li></ol>'),
+        ("<ol type=a><li>bus</ol>", "<ul><li>a. bus</li></ul>"),
+        ("on <s>Saturday </s>Sunday", "<p>on <s>Saturday</s> Sunday</p>"),
+        ("<div style='text-decoration: line-through'><p>a<b>b</b><p>c</div>", "<p><s>ab</s></p><p><s>c</s></p>"),
+        ("<style>span.s1 {text-decoration: line-through}</style><span class=s1>a</span>", "<p><s>a</s></p>"),
+        ("x<strike>-5</strike>6", "<p>x\u200a<s>\u2060-5</s>6</p>"),
+        ("<b>no</b> <i>dogs</i> x<i>yz</i> 10<sup>2</sup>", "<p><strong>no</strong> <em>dogs</em> xyz 10^2</p>"),
+        ("# a *b* [c]<b>(/d)</b><br>1. &lt;e&gt;&#1;", "<p># a *b* [c](/d)<br>1. &lt;e&gt;</p>"),
+        ("<pre>a\n  *b*</pre>", "<p>a<br>&nbsp;&nbsp;*b*</p>"),
+        ("<blockquote><br>a</blockquote>b", "<blockquote><p>a</p></blockquote><p>b</p>"),
+        ("<table><tr><td>a<td><table><tr><td>b</table></table>", "<p>a</p><p>b</p>"),
+        (
+            "<table><tr><th rowspan=2>a|b<th>c<tr><td><p>d<p>e</table>",
+            "<table><tr><th>a|b</th><th>c</th></tr><tr><td></td><td>d e</td></tr></table>",
+        ),
+        ("<a href='https://x.org/a b)'>[c</a>", '<p><a href="https://x.org/a%20b%29">[c</a></p>'),
+        (
+            "<img src=https://x.org/a@2x.png alt=map><img src=https://x.org width=1>",
+            '<p><a href="https://x.org/a@2x.png">map</a></p>',
+        ),
+        ("<a href=tel:123>call</a><a href=javascript:x()>me</a>", "<p>call (tel:123) me</p>"),
+        ("<a href=mailto:k@x.org>Kim</a> k_<b>l</b>@<a href=http://x.de>x.de</a>", "<p>Kim …@…</p>"),
+    ],
+)
+def test_html_is_shown(written: str, shown: str) -> None:
+    message = parse("Content-Type: text/html", written.encode())
+    assert (shown_html(message), message.losses) == (shown, [])
+
+
+def test_pictures_keep_their_places_and_a_missing_one_is_named() -> None:
+    body = b"""--R\nContent-Type: text/html\n\n<img src="cid:a%40b" alt=hut><img src="data:image/gif;base64,R0lG"><img src=cid:c>
+--R\nContent-Type: image/png\nContent-ID: <a@b>\n\nPNG\n--R--"""
+    message = parse("Content-Type: multipart/related; boundary=R", body)
+    assert message.text == "![hut](attachment:0) ![](attachment:1)"
+    assert message.files == [("image.png", b"PNG"), ("image.gif", b"GIF")]
+    assert message.losses == ["a picture is not in the archive"]
+
+
+@pytest.mark.parametrize(
+    ("plain", "rich", "text", "lost"),
+    [
+        ("Book here", "Book <a href=https://x.org>here</a>", "Book [here](https://x.org)", ""),
+        ("here <https://x.org>", "<a href=https://x.org>here</a>", "here <https://x.org>", ""),
+        ("Sat Sun https://x.org", "<s>Sat</s> Sun", "~~Sat~~ Sun\n\nhttps://x.org", ""),
+        ("We go", "We do not go", "We do not go", ""),
+        ("See HTML", "We meet on Sunday", "We meet on Sunday", "See HTML"),
+        ("a b c d e f g h i", "<s>x</s>", "~~x~~\n\na b c d e f g h i", ""),
+        (" ", "text", "text", ""),
+    ],
+)
+def test_what_only_one_alternative_says_is_kept(plain: str, rich: str, text: str, lost: str) -> None:
+    body = f"--A\n\n{plain}\n--A\nContent-Type: text/html\n\n{rich}\n--A--"
+    message = parse("Content-Type: multipart/alternative; boundary=A", body.encode())
+    assert (message.text, "".join(message.losses).partition(": ")[2]) == (text, lost)
+
+
+@pytest.mark.parametrize(
+    ("kind", "body", "loss"),
+    [
+        pytest.param("text/html", b"<div>" * 2000 + b"kept", "nested so deeply", id="deep"),
+        pytest.param("text/html", b"kept" + b"<wbr>" * 20_001, "only the first", id="long"),
+        ("multipart/mixed; boundary=A", b"--A\n\nkept", "damaged"),
+    ],
+)
+def test_what_cannot_be_read_is_named(kind: str, body: bytes, loss: str) -> None:
+    message = parse(f"Content-Type: {kind}", body)
+    assert message.text == "kept" and loss in message.losses[0]
+
+
+def test_forwarded_html_is_quoted_even_in_base64() -> None:
+    inner = base64.b64encode(b"From: *Jun* <j@example.org>\nContent-Type: text/html\n\n<s>one</s>")
+    message = parse("Content-Type: message/rfc822\nContent-Transfer-Encoding: base64", inner)
+    assert shown_html(message) == "<p>*Jun*:</p><blockquote><p><s>one</s></p></blockquote>"
+
+
+def test_url_beside_a_path_stays_a_link() -> None:
+    assert 'href="https://x.org/a._b"' in markdown.render(markdown_of(r"C:\dir\*.txt https://x.org/a._b"))

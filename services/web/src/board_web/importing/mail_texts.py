@@ -1,0 +1,99 @@
+"""The text of a MIME part, and how several become one: in sequence, or as alternatives of each other.
+
+Plain text is preferred, because it has the quotations and lines as the list saw them. It gives way to HTML that says more.
+"""
+
+import re
+from dataclasses import dataclass, field, replace
+from urllib.parse import unquote
+
+from board_web.importing.addresses import without_addresses
+from board_web.importing.escaping import markdown_of
+
+WORDS_NAMED_MAX = 8  # An alternative with more words of its own is shown as well.
+SEARCHES_MAX = 1000  # Bounds the scans of one alternative for the words of another.
+_WORD = re.compile(r"[^\W_]+")
+_URL = re.compile(r"https?://[^\s<>\"()\[\]]*[\w/=]")
+# What mail programs put into plain text for a picture or a link, and the numbers of list items, which many leave out.
+_GENERATED = re.compile(r"\[(?:cid|image):[^\[\]]{0,300}\]|\b(?:mailto|tel):[^\s>]*|^[> ]*\d+\. ", re.MULTILINE)
+
+
+@dataclass
+class Text:
+    content: str = ""
+    is_markdown: bool = False
+    needs_formatting: bool = False  # It has what plain text cannot show: struck-out words, a table, or a picture in its place.
+    links: list[str] = field(default_factory=list)  # The URLs behind labels.
+    losses: list[str] = field(default_factory=list)
+
+    def as_markdown(self) -> str:
+        return self.content if self.is_markdown else markdown_of(self.content)
+
+
+def joined(texts: list[Text]) -> Text:
+    """Return the texts one after another, as Markdown if any of them is."""
+    is_markdown = any(text.is_markdown for text in texts)
+    contents = [text.as_markdown() if is_markdown else text.content for text in texts]
+    return Text(
+        content="\n\n".join(content.strip("\n") for content in contents if content.strip()),
+        is_markdown=is_markdown,
+        needs_formatting=any(text.needs_formatting for text in texts),
+        links=[link for text in texts for link in text.links],
+        losses=[loss for text in texts for loss in text.losses],
+    )
+
+
+def better_of(first: Text, second: Text) -> Text:
+    """Return the alternative that says more. What only the other has is added to it, or named as a loss."""
+    if not first.content or not second.content:
+        return joined([first, second])
+    only_in_first = _missing_words(first, second)
+    only_in_second = _missing_words(second, first)
+    if second.needs_formatting or _missing_links(second.links, first) or len(only_in_second) > len(only_in_first):
+        return _completed(second, first, only_in_first)
+    return _completed(first, second, only_in_second)
+
+
+def _completed(chosen: Text, other: Text, missing_words: list[str]) -> Text:
+    if len(missing_words) > WORDS_NAMED_MAX:
+        return joined([chosen, other])
+    urls = _missing_links(_URL.findall(other.content), chosen)
+    completed = joined([chosen, Text("\n".join(urls))])
+    if missing_words:
+        loss = f"another version of this mail also has these words: {' '.join(missing_words)[:200]}"
+        return replace(completed, losses=[*completed.losses, loss])
+    return completed
+
+
+def _missing_links(urls: list[str], text: Text) -> list[str]:
+    letters = _letters(unquote(text.content))
+    missing = []
+    for index, url in enumerate(dict.fromkeys(urls)):
+        essential = re.sub(r"^https?://|[?&]utm_\w+=[^&#]*", "", url)  # Google's footer counts clicks only in HTML.
+        if index >= SEARCHES_MAX or _letters(unquote(essential)) not in letters:
+            missing.append(url)
+    return missing
+
+
+def _missing_words(source: Text, other: Text) -> list[str]:
+    """Return the words of `source` that `other` lacks, apart from those of URLs and addresses."""
+    prose = _URL.sub(" ", _GENERATED.sub(" ", source.content))
+    words = _WORD.findall(without_addresses(prose, is_author=lambda address: False))
+    seen = set(_WORD.findall(other.content.casefold()))
+    letters = _letters(other.content)
+    missing = []
+    searches = 0
+    for index, word in enumerate(words):
+        if word.casefold() in seen:
+            continue
+        seen.add(word.casefold())
+        searches += 1
+        # Wrapping and formatting split and join words, so the word is also looked for without spaces, beside either neighbour.
+        pairs = ["".join(words[start : start + 2]).casefold() for start in (max(index - 1, 0), index)]
+        if searches > SEARCHES_MAX or not any(pair in letters for pair in pairs):
+            missing.append(word)
+    return missing
+
+
+def _letters(text: str) -> str:
+    return re.sub(r"[\W_]+", "", text).casefold()
