@@ -10,10 +10,10 @@ from email.message import Message
 from html.parser import HTMLParser
 from urllib.parse import parse_qs, unquote, urlsplit
 
-INLINE_TAGS = {"a", "b", "i", "u", "s", "em", "strong", "span", "font", "wbr", "code", "strike", "del", "sub", "small", "tt"}
-URL = re.compile(r"https?://[\w-]+\.[^\s<>\"()\[\]]*[A-Za-z0-9/]")
+INLINE_TAGS = {"a", "b", "i", "u", "s", "em", "strong", "span", "font", "wbr", "code", "strike", "del", "sub", "sup", "small", "tt"}
+URL = re.compile(r"https?://[\w-]+\.[\w.~:/?#@!$&'*+,;=%-]*[A-Za-z0-9/]")
 ADDRESS = re.compile(r"(?<![\w.+=%&$'-])[\w.+=%&$'-]+(?:@|[\s>]+at[\s>]+|\(a\)| ?[\[(]at[\])] ?)[\w-]+(?:\.[\w-]+)+")
-PLACEHOLDER = re.compile(r"\[(?:cid|image):[^]]*\]|mailto:[^\s>]*|tel:[^\s>]*|^[> ]*\d+\. ", re.MULTILINE)
+PLACEHOLDER = re.compile(r"\[(?:cid|image):[^]]*\]|(?:mailto:|tel:|data:image/|[<(]#)[^\s>]*|&#?\w+;|^[> ]*\d+\. ", re.MULTILINE)
 FOOTER_PHRASES = (
     r"You received this message because.{0,200}?group\.",
     r"To unsubscribe.{0,90}?(?:e-?mail(?: to|:)|visit)",
@@ -22,7 +22,7 @@ FOOTER_PHRASES = (
     r"(?<!\S)\S+ mailing list",
 )
 FOOTER = re.compile("|".join(FOOTER_PHRASES).replace(" ", r"[\s>]+"), re.DOTALL)
-FOOTER_LINK = re.compile(r"/listinfo|groups\.google\.com/d/")
+FOOTER_LINK = re.compile(r"listinfo|groups\.google\.com/d/")
 
 
 @dataclass
@@ -79,7 +79,9 @@ def read_mail(mail: Message) -> Content:
         text = _decoded(data, part.get_content_charset())
         if part.get_content_type() == "text/html":
             html = read_html(text)
-            content.links |= {link for link in html.links if URL.match(link)}
+            # Mail programs make links of words such as setup.py. Those count as words.
+            guessed = {link for link in html.links if _target(link) in html.text.casefold() and link not in html.text}
+            content.links |= {link for link in html.links - guessed if URL.match(link)}
             text = html.text
         else:
             if str(part.get_param("delsp")).lower() == "yes":
@@ -105,7 +107,7 @@ def words(text: str) -> list[str]:
 
 def missing_words(sent: str, shown: str) -> set[str]:
     """A word of over three letters also counts if it is split or joined, because alternatives are wrapped differently."""
-    for ignored in (FOOTER, URL, PLACEHOLDER, ADDRESS):
+    for ignored in (FOOTER, URL, ADDRESS, PLACEHOLDER):
         sent = ignored.sub(" ", sent)
     letters = "".join(words(shown))
     return {word for word in set(words(sent)) - set(words(shown)) if len(word) <= 3 or word not in letters}

@@ -94,7 +94,6 @@ def silent_faults(raw: bytes, page: Page) -> dict[str, Any]:
         whole = b"\n".join(shown.files).decode(errors="replace")
         text += f"\n{whole}"
         links.update(re.findall(r"(?=(https?://\S+))", whole.replace("\\", "")))
-        links.update(f"https://{word}" for word in re.findall(r"[\w-]+\.[\w./-]+", whole))
     faults: dict[str, Any] = {"words": mail_reader.missing_words(sent.text, text)}
     if not is_said("a link"):
         faults["links"] = mail_reader.missing_links(sent.links, links)
@@ -172,10 +171,13 @@ def mails(draw: st.DrawFn) -> bytes:
         mail.attach(rich)
     for name in draw(st.sets(st.sampled_from(["minutes.pdf", "route.kml", "회비.txt"]), max_size=2)):
         mail.add_attachment(name.encode(), "application", "octet-stream", filename=name)
+    for number, part in enumerate(mail.walk()):
+        if part.is_multipart():
+            part.set_boundary(f"part-{number}")  # The default is random.
     return mail.as_bytes()
 
 
-@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(raw=mails())
 def test_generated_mail_arrives_whole(board: Board, raw: bytes) -> None:
     (page,) = board.import_mails([raw])

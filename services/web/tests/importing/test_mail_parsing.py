@@ -226,7 +226,7 @@ def test_quotations_and_indentation_stay() -> None:
 
 def shown_html(message: Message) -> str:
     text = message.text if message.is_markdown else markdown_of(message.text)
-    return re.sub(r'\n| (?:rel|tabindex)="[^"]*"|</?t(?:head|body)>', "", markdown.render(without_addresses(text, bool)))
+    return re.sub(r'\n| (?:rel|tabindex)="[^"]*"|</?t(?:head|body)>', "", markdown.render(without_addresses(text, lambda _: False)))
 
 
 @pytest.mark.parametrize(

@@ -14,8 +14,16 @@ WORDS_NAMED_MAX = 8  # An alternative with more words of its own is shown as wel
 SEARCHES_MAX = 1000  # Bounds the scans of one alternative for the words of another.
 _WORD = re.compile(r"[^\W_]+")
 _URL = re.compile(r"https?://[^\s<>\"()\[\]]*[\w/=]")
-# What mail programs put into plain text for a picture or a link, and the numbers of list items, which many leave out.
-_GENERATED = re.compile(r"\[(?:cid|image):[^\[\]]{0,300}\]|\b(?:mailto|tel):[^\s>]*|^[> ]*\d+\. ", re.MULTILINE)
+# What mail programs add when they derive plain text from HTML.
+_GENERATED = re.compile(
+    r"""
+      \[(?:cid|image):[^\[\]]{0,300}\] | data:image/[^\s>)]*  # A picture.
+    | \b(?:mailto|tel):[^\s>]* | [<(]\#[\w-]+[>)]             # The target of a link that leads to no web page.
+    | &\#?\w{2,8};                                            # An entity that was not decoded.
+    | ^[> ]*\d+\.[ ]                                          # The number of a list item.
+    """,
+    re.VERBOSE | re.MULTILINE,
+)
 
 
 @dataclass
