@@ -16,7 +16,7 @@ from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.importing import StoredText
 
-from board_web.importing import authors, fitting, readers, subjects
+from board_web.importing import addresses, authors, fitting, readers, subjects
 from board_web.importing.content import ContentBuilder
 from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
@@ -168,6 +168,8 @@ class Converter:
             markdown = fitting.mark_quoted_mail(self._footers.remove(markdown))
 
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
+        if not message.is_verbatim and addresses.breaks_a_link(markdown, self._is_author):
+            builder.losses.append("a link may not work, because an e-mail address was removed from it")
         content = builder.build(hide_addresses(markdown), self.spool.files(spooled.key), heading)
         for remark in dict.fromkeys(builder.remarks + builder.losses):
             self.report.note(spooled, remark)
