@@ -4,13 +4,32 @@ Addresses and the footers of list servers do not count, because an import remove
 """
 
 import re
+from collections import Counter
 from dataclasses import dataclass, field
 from email import header
 from email.message import Message
 from html.parser import HTMLParser
 from urllib.parse import parse_qs, unquote, urlsplit
 
-INLINE_TAGS = {"a", "b", "i", "u", "s", "em", "strong", "span", "font", "wbr", "code", "strike", "del", "sub", "sup", "small", "tt"}
+INLINE_TAGS = {
+    "a",
+    "b",
+    "i",
+    "u",
+    "s",
+    "em",
+    "strong",
+    "span",
+    "font",
+    "wbr",
+    "code",
+    "strike",
+    "del",
+    "sub",
+    "sup",
+    "small",
+    "tt",
+}
 URL = re.compile(r"https?://[\w-]+\.[\w.~:/?#@!$&'*+,;=%-]*[A-Za-z0-9/]")
 ADDRESS = re.compile(r"(?<![\w.+=%&$'-])[\w.+=%&$'-]+(?:@|[\s>]+at[\s>]+|\(a\)| ?[\[(]at[\])] ?)[\w-]+(?:\.[\w-]+)+")
 PLACEHOLDER = re.compile(r"\[(?:cid|image):[^]]*\]|(?:mailto:|tel:|data:image/|[<(]#)[^\s>]*|&#?\w+;|^[> ]*\d+\. ", re.MULTILINE)
@@ -37,23 +56,25 @@ class _Html(HTMLParser):
     def __init__(self) -> None:
         super().__init__()
         self.content = Content()
-        self.open_tags: set[str] = set()
+        self.open_tags = Counter[str]()
 
     def handle_starttag(self, tag, attrs) -> None:
         values = dict(attrs)
-        self.open_tags.add(tag)
+        self.open_tags[tag] += 1
         if tag not in INLINE_TAGS:
             self.content.text += f"\n{values.get('alt') or ''}\n"
         if tag in ("a", "img") and values.get("width") not in ("0", "1"):
             self.content.links.add((values.get("href") or values.get("src") or "").strip())
 
     def handle_endtag(self, tag) -> None:
-        self.open_tags.discard(tag)
+        if tag not in self.open_tags:
+            return
+        self.open_tags -= Counter([tag])
         if tag not in INLINE_TAGS:
             self.content.text += "\n"
 
     def handle_data(self, data) -> None:
-        if not self.open_tags & {"style", "script", "title"}:
+        if not self.open_tags.keys() & {"style", "script", "title"}:
             self.content.text += data
         if "s" in self.open_tags:
             self.content.struck += f"{data} "

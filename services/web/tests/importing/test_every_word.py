@@ -90,7 +90,7 @@ def silent_faults(raw: bytes, page: Page) -> dict[str, Any]:
     def is_said(phrase: str) -> bool:
         return phrase in shown.text and phrase in page.report
 
-    if is_said("message.txt"):
+    if "message.txt" in shown.text and page.report:
         whole = b"\n".join(shown.files).decode(errors="replace")
         text += f"\n{whole}"
         links.update(re.findall(r"(?=(https?://\S+))", whole.replace("\\", "")))
@@ -184,6 +184,12 @@ def test_generated_mail_arrives_whole(board: Board, raw: bytes) -> None:
     assert silent_faults(raw, page) == {}
     sent = mail_reader.read_mail(email.message_from_bytes(raw))
     assert re.findall(r"(?:gone|word)\d+x", page.content.struck) == re.findall(r"gone\d+x", sent.text)
+
+
+def test_link_with_an_authors_address_is_named(board: Board) -> None:
+    (page,) = board.import_mails([b"From: ann@x.org\n\nhttps://x.org/embed?src=ann%40x.org"])
+    assert "ann" not in page.content.text
+    assert "a link may not work" in page.content.text and "a link may not work" in page.report
 
 
 def test_reader_notices_each_kind_of_fault() -> None:

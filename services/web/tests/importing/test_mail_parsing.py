@@ -226,7 +226,9 @@ def test_quotations_and_indentation_stay() -> None:
 
 def shown_html(message: Message) -> str:
     text = message.text if message.is_markdown else markdown_of(message.text)
-    return re.sub(r'\n| (?:rel|tabindex)="[^"]*"|</?t(?:head|body)>', "", markdown.render(without_addresses(text, lambda _: False)))
+    return re.sub(
+        r'\n| (?:rel|tabindex)="[^"]*"|</?t(?:head|body)>', "", markdown.render(without_addresses(text, lambda _: False))
+    )
 
 
 @pytest.mark.parametrize(
@@ -243,6 +245,7 @@ def shown_html(message: Message) -> str:
         ("x<strike>-5</strike>6", "<p>x\u200a<s>\u2060-5</s>6</p>"),
         ("<b>no</b> <i>dogs</i> x<i>yz</i> 10<sup>2</sup>", "<p><strong>no</strong> <em>dogs</em> xyz 10^2</p>"),
         ("# a *b* [c]<b>(/d)</b><br>1. &lt;e&gt;&#1;", "<p># a *b* [c](/d)<br>1. &lt;e&gt;</p>"),
+        ("C:\\a <s>b~</s>", "<p>C:\\a <s>\u2060<code>b~</code>\u2060</s></p>"),
         ("<pre>a\n  *b*</pre>", "<p>a<br>&nbsp;&nbsp;*b*</p>"),
         ("<blockquote><br>a</blockquote>b", "<blockquote><p>a</p></blockquote><p>b</p>"),
         ("<table><tr><td>a<td><table><tr><td>b</table></table>", "<p>a</p><p>b</p>"),
@@ -312,3 +315,8 @@ def test_forwarded_html_is_quoted_even_in_base64() -> None:
 
 def test_url_beside_a_path_stays_a_link() -> None:
     assert 'href="https://x.org/a._b"' in markdown.render(markdown_of(r"C:\dir\*.txt https://x.org/a._b"))
+
+
+@pytest.mark.parametrize(("kind", "line"), [("plain", b"[32;1m[INFO] a: b [c]: d\n"), ("html", b"[a] b: [c]<br>")])
+def test_log_with_many_brackets_stays_within_the_renderers_budget(kind: str, line: bytes) -> None:
+    assert shown_html(parse(f"Content-Type: text/{kind}", line * 200)).startswith("<p>[")

@@ -52,6 +52,7 @@ _URL = re.compile(
     )""",
     re.VERBOSE | re.IGNORECASE,
 )
+_URL_WITH_USER = re.compile(rf"https?://[\w.:%-]{{1,200}}+@{HOST}")
 _IN_URL = re.compile(
     rf"""
       (?P<local> (?: [\w.+\\-] | %2[BbEe] | %3[Dd] ){{1,128}}? ) {AT} {HOST}
@@ -101,6 +102,8 @@ def without_addresses(text: str, is_author: Callable[[str], bool]) -> str:
 
 def breaks_a_link(text: str, is_author: IsAuthor) -> bool:
     """Return whether `without_addresses` breaks a link of this text, other than one that the list server has added."""
+    if _URL_WITH_USER.search(text):
+        return True
     urls = [url for url in _URL.findall(text) if not re.search("/options/|/msgid/", url)]
     return any(REMOVED in _clean_url(url, is_author) for url in urls)
 
@@ -143,7 +146,7 @@ def _evident_addresses(text: str) -> set[str]:
     evident = set()
     for found in _SPELLED.finditer(text):
         is_enclosed = found["marked"] and found["closed"]
-        has_one_sign = found["marked"] or found["wrote"] or found["closed"] == ">"
+        has_one_sign = found["marked"] or found["wrote"] or found["closed"] in (">", r"\>")
         if is_enclosed or (found["word"] == "at" and has_one_sign):
             evident.add(address_of(found))
     for header in _QUOTED_HEADER.findall(text):

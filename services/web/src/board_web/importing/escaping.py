@@ -17,11 +17,13 @@ _MARKS = r"""
       [*`|] | ~(?=~)
     | (?<![^\W_])_ | _(?![^\W_])                    # An underscore, unless it is within a word.
     | \](?=[(:]) | <(?=\w+:)                        # [label](target), [label]: target and <https://…>
+    | \[ (?! [^\[\]]{0,200}+ \] (?![(:]) )          # The search for a missing ] would use up the renderer's budget.
     | ^[-+\#>] | ^=(?==)                            # A bullet, a heading, a quotation or an underline.
     | (?: (?<=^\d) | (?<=^\d\d) | (?<=^\d\d\d) ) [.)] (?!\S)  # The number of a list item.
 """
 IN_LINE = re.compile(_MARKS, re.VERBOSE)
-IN_FRAGMENT = re.compile(rf"{_MARKS} | ^~ | [\]~]$", re.VERBOSE)  # These could form a mark with the neighbouring fragment.
+# A tilde at either end of a fragment, or brackets at its end, could form a mark with the neighbouring fragment.
+IN_FRAGMENT = re.compile(rf"{_MARKS} | ^~ | [\]~]$ | \[(?=[^\[\]]*+\]$)", re.VERBOSE)
 IN_LABEL = re.compile(rf"{_MARKS} | [\[\]~]", re.VERBOSE)
 
 
@@ -46,7 +48,13 @@ def escape(typed: str, marks: re.Pattern[str]) -> str:
     could_escape_neighbour = marks is not IN_LINE and typed.endswith("\\")
     if unmask(unescaped(mask(escaped))) == typed and not could_escape_neighbour:
         return escaped
-    return _code(typed) if marks is IN_LABEL else _code_around_urls(typed)
+    return as_code(typed, marks)
+
+
+def as_code(typed: str, marks: re.Pattern[str]) -> str:
+    """Like `escape`, but without relying on backslashes."""
+    code = _code(typed) if marks is IN_LABEL else _code_around_urls(typed)
+    return code if marks is IN_LINE else f"{code}\N{WORD JOINER}"  # The backticks of neighbouring fragments must not touch.
 
 
 def _code_around_urls(typed: str) -> str:

@@ -63,6 +63,8 @@ _ONE_LINE = "_inline"  # markdownify's entry in `parent_tags` for places without
 _IN_LINK = "_link"
 _BREAK = "\x04"  # Stands before the newline of a <br>, because markdownify merges newlines that touch.
 _BLANK = f" \n{_BREAK}"
+# A file path turns off the escapes of its whole line. These characters would then break the links and styles around them.
+_DISTURBS_MARKUP = {escaping.IN_FRAGMENT: re.compile(r"`|~~|^~|~$"), escaping.IN_LABEL: re.compile(r"[`~\[\]]")}
 _BLANK_LINES = re.compile(r"^([> ]*+\n)\1+", re.MULTILINE)
 
 
@@ -75,7 +77,7 @@ def convert(html: str, file_numbers: Mapping[str, int]) -> Text:
     repaired = _cleaner.clean(CONTROLS.sub("", beginning))
     repaired = CONTROLS.sub("", repaired)  # Entities such as &#1; have become characters, which would be taken for our marks.
     document = BeautifulSoup(f"<div>{repaired}</div>", "html.parser")
-    converter = _Converter(text, file_numbers, html_styles.striking_selectors(beginning))
+    converter = _Converter(text, file_numbers, beginning)
     markdown = html_styles.resolve(converter.convert_soup(document).replace(_BREAK, ""))
     markdown = "\n".join(line.rstrip() for line in markdown.split("\n"))
     text.content = _BLANK_LINES.sub(r"\1", markdown).strip("\n")
@@ -89,11 +91,12 @@ def _within_limits(html: str) -> str:
 
 
 class _Converter(MarkdownConverter):
-    def __init__(self, result: Text, file_numbers: Mapping[str, int], striking_selectors: set[str]) -> None:
+    def __init__(self, result: Text, file_numbers: Mapping[str, int], html: str) -> None:
         super().__init__(heading_style=ATX, strip=list(_LIKE_SPAN))
         self._result = result
         self._file_numbers = file_numbers
-        self._striking_selectors = striking_selectors
+        self._striking_selectors = html_styles.striking_selectors(html)
+        self._has_backslash = "\\" in html
         self._depth = 0
         self._is_after_space = True  # Spaces collapse across elements, and vanish at the start of a line.
         self._pictures_in_link: list[str] = []
@@ -136,7 +139,11 @@ class _Converter(MarkdownConverter):
         if not typed:
             return text
         self._result.needs_formatting |= html_styles.STRUCK in parent_tags
-        escaped = escaping.escape(typed, escaping.IN_LABEL if _IN_LINK in parent_tags else escaping.IN_FRAGMENT)
+        marks = escaping.IN_LABEL if _IN_LINK in parent_tags else escaping.IN_FRAGMENT
+        if self._has_backslash and _DISTURBS_MARKUP[marks].search(typed):
+            escaped = escaping.as_code(typed, marks)
+        else:
+            escaped = escaping.escape(typed, marks)
         return text.replace(typed, html_styles.enclose(escaped, parent_tags))
 
     def convert_br(self, element: Tag, text: str, parent_tags: set[str]) -> str:
@@ -281,7 +288,7 @@ def _web_url(element: Tag, attribute: str) -> str:
 
 
 def _number_items(ordered_list: Tag) -> None:
-    """Give each item its Markdown marker as the attribute `marker`. Markdown has no lettered lists, so letters follow a bullet."""
+    """Set the attribute `marker` of each item. Markdown has no lettered lists, so letters follow a bullet."""
     number = html_tables.number(ordered_list, "start", 1)
     for item in ordered_list.find_all("li", recursive=False):
         number = html_tables.number(item, "value", number)

@@ -11,6 +11,7 @@ from board_web.importing.addresses import without_addresses
 from board_web.importing.escaping import markdown_of
 
 WORDS_NAMED_MAX = 8  # An alternative with more words of its own is shown as well.
+COMPARED_MAX = 1_000_000  # Characters. Longer alternatives are both shown.
 SEARCHES_MAX = 1000  # Bounds the scans of one alternative for the words of another.
 _WORD = re.compile(r"[^\W_]+")
 _URL = re.compile(r"https?://[^\s<>\"()\[\]]*[\w/=]")
@@ -53,7 +54,7 @@ def joined(texts: list[Text]) -> Text:
 
 def better_of(first: Text, second: Text) -> Text:
     """Return the alternative that says more. What only the other has is added to it, or named as a loss."""
-    if not first.content or not second.content:
+    if not all(0 < len(text.content) <= COMPARED_MAX for text in (first, second)):
         return joined([first, second])
     only_in_first = _missing_words(first, second)
     only_in_second = _missing_words(second, first)
