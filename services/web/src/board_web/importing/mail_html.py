@@ -15,7 +15,8 @@ from textwrap import indent
 from urllib.parse import quote, unquote
 
 import nh3
-from bs4 import BeautifulSoup, NavigableString, Tag
+from bs4 import BeautifulSoup, Tag
+from bs4.element import NavigableString
 from markdownify import ATX, MarkdownConverter
 
 from board_web.importing import escaping, html_styles, html_tables
@@ -213,7 +214,7 @@ class _Converter(MarkdownConverter):
         if not url:
             return text + self._other_target(element, parent_tags)
         label = text.strip()
-        before = element.previous_element if isinstance(element.previous_element, str) else ""
+        before = str(element.previous_element) if isinstance(element.previous_element, NavigableString) else ""
         if before.endswith("@") and url.rstrip("/").endswith(f"//{label}"):
             link = text  # Mail programs link the host of an address, which must stay in one piece to be found and removed.
         elif label:
