@@ -33,6 +33,7 @@ SUMMARY = {
     "checked": "imported earlier, and checked for repairs",
     "repaired": "of those, repaired",
     "moved": "moved to the right thread",
+    "footers": "imported without the list's footer",
     "incomplete": "shortened or incomplete, as the lines above and the posts say",
     "left_out": "left out, as the lines above say",
     "unreadable": "not readable, as the lines above say",

@@ -201,8 +201,8 @@ def test_a_failing_hand_over_delays_no_other(services: BoardServices, tmp_path: 
     assert not worker.needs_polling()
 
 
-@pytest.mark.parametrize("state", [None, "sending", "interrupted"])
-def test_name_and_files_without_a_text_stay_until_the_import_is_finished(state: str | None) -> None:
+@pytest.mark.parametrize(("state", "later"), [(None, "done"), ("sending", "done"), ("sending", "interrupted")])
+def test_name_and_files_without_a_text_stay_until_an_import_is_finished(state: str | None, later: str) -> None:
     author = author_named("Gil Old")
     file = store_file(author)
     if state:
@@ -210,7 +210,7 @@ def test_name_and_files_without_a_text_stay_until_the_import_is_finished(state: 
         Entry.objects.create(text_id=1, article_id=1, state=state)
     purge_a_year_later()
     assert_has_file(Author.objects.get().pk, file)
-    Entry.objects.update(state="done")
+    Entry.objects.update(state=later)
     claims.finish_import()
     purge_a_year_later()
     assert not Author.objects.exists() and not list(operations.walk(default_storage))

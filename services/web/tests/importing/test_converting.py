@@ -123,6 +123,12 @@ def test_unknown_parent_is_named_and_joins_no_thread(board):
     assert board.report.count("its parent '0' is unknown, so it becomes a post") == 2
 
 
+def test_footer_is_dropped_and_counted(board):
+    footer = "____\nWalk mailing list\nwalk@example.org\nhttps://example.org/listinfo/walk"
+    assert board.run(mail(1, "Hike", f"At nine.\n{footer}")) == {"count": 1, "posts": 1, "footers": 1}
+    assert board.tree() == {"At nine.": {}}
+
+
 def test_reply_to_a_deleted_thread_is_named(board):
     board.run(mail(1, "Hike", "question"))
     board.texts.clear()

@@ -2,8 +2,9 @@
 
 import pytest
 from board_web.importing import quoted_mail
-from board_web.importing.fitting import GAP, Fitted, fit, mark_quoted_mail
+from board_web.importing.fitting import GAP, Fitted, fit
 from board_web.importing.message import markdown_of
+from board_web.importing.quoted_mail import mark_quoted_mail
 from board_web.markup.markdown import render
 from hypothesis import given
 from hypothesis import strategies as st

@@ -16,12 +16,13 @@ from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.importing import StoredText
 
-from board_web.importing import addresses, authors, fitting, readers, subjects
+from board_web.importing import addresses, authors, readers, subjects
 from board_web.importing.content import ContentBuilder
 from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
 from board_web.importing.message import Message, markdown_of, without_addresses
 from board_web.importing.models import Entry, digest
+from board_web.importing.quoted_mail import mark_quoted_mail
 from board_web.importing.repairing import AWAITS_REPAIR, Repairs
 from board_web.importing.report import Report
 from board_web.importing.spool import Placement, Spool, Spooled
@@ -165,7 +166,7 @@ class Converter:
         hide_addresses = str if message.is_verbatim else self._hide_addresses
         markdown = _as_markdown(message)
         if message.is_mail:
-            markdown = fitting.mark_quoted_mail(self._footers.remove(markdown))
+            markdown = mark_quoted_mail(self._without_footers(markdown))
 
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
         if not message.is_verbatim and addresses.breaks_a_link(markdown, self._is_author):
@@ -183,6 +184,12 @@ class Converter:
         if is_post:
             return {"title": placement.title[:TITLE_MAX].strip() or PLACEHOLDER, "content": content}
         return {"content": content}
+
+    def _without_footers(self, markdown: str) -> str:
+        rest = self._footers.remove(markdown)
+        if rest != markdown:
+            self.report.totals.footers += 1
+        return rest
 
     def _await_repair(self, spooled: Spooled) -> None:
         self.report.note(spooled, "to add its files, repeat the import with a higher BOARD_PICTURE_QUOTA_MB")

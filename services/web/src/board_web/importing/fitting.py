@@ -11,9 +11,6 @@ from dataclasses import dataclass, field, replace
 from board_rules.excerpts import boundary
 
 from board_web.importing.markdown_lines import QUOTED, lines_of
-from board_web.importing.quoted_mail import mark_quoted_mail
-
-__all__ = ["Fitted", "fit", "mark_quoted_mail"]
 
 GAP = "[…]"
 DEPTH_MAX = 10  # Deeper quotations count as this deep.

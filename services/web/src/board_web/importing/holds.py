@@ -18,4 +18,5 @@ def is_held(user_id: int) -> bool:
 
 
 def has_unfinished_entries() -> bool:
-    return Entry.objects.exclude(state="done").exists()
+    """Only the latest import counts. One that was abandoned earlier stores its authors and files again if it is repeated."""
+    return Entry.objects.filter(state="sending").exists()

@@ -24,25 +24,8 @@ _SENT = {
 }
 _DATE = {"date", "datum", "fecha", "data", "dato", "tarih", "дата", "날짜", "日付", "日時", "日期"}
 _TO = {
-    *(
-        "to",
-        "an",
-        "à",
-        "pour",
-        "para",
-        "a",
-        "aan",
-        "till",
-        "til",
-        "do",
-        "komu",
-        "vastaanottaja",
-        "címzett",
-        "kime",
-        "кому",
-        "προς",
-    ),
-    *("받는 사람", "받는사람", "宛先", "收件人", "收件者"),
+    *("to", "an", "à", "pour", "para", "a", "aan", "till", "til", "do", "komu", "vastaanottaja", "címzett", "kime"),
+    *("кому", "προς", "받는 사람", "받는사람", "宛先", "收件人", "收件者"),
 }
 _SUBJECT = {
     *("subject", "betreff", "objet", "asunto", "assunto", "oggetto", "onderwerp", "ämne", "emne", "temat", "předmět", "aihe"),

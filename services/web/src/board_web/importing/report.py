@@ -10,7 +10,7 @@ SUBJECT_SHOWN = 60
 
 @dataclass
 class Totals:
-    """Numbers of messages. Each message that was read is in exactly one of them, apart from `incomplete`."""
+    """Numbers of messages. Each message that was read is in exactly one of them, apart from the last two."""
 
     posts: int = 0
     comments: int = 0
@@ -19,6 +19,7 @@ class Totals:
     skipped: int = 0  # Duplicates, and those that were imported earlier and stay as they are.
     left_out: int = 0
     incomplete: int = 0  # Imported with a note that says what is missing.
+    footers: int = 0  # Imported without the list's footer.
 
 
 class Report:
