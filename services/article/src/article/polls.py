@@ -25,19 +25,39 @@ def is_over(poll: Poll) -> bool:
     return poll["closes_at"] is not None and poll["closes_at"] <= format_time(now())  # This format sorts by time.
 
 
+def is_open(article: Article) -> bool:
+    """Whether the article has a poll that takes votes."""
+    if article.poll is None or is_over(article.poll):
+        return False
+    return not article.locked and not article.hidden_reason
+
+
 def require_allowed(old: Poll | None, new: Poll | None, *, has_votes: bool = False) -> None:
     """Raise FieldConflict unless `new` may replace `old`. None stands for no poll."""
-    if new and len(set(new["options"])) < len(new["options"]):
-        raise FieldConflict("poll.options", "the options must differ", "duplicate")
-    if new and new["closes_at"] and not new["closes_at"].startswith("2"):  # Near its limits, a time overflows in another zone.
-        raise FieldConflict("poll.closes_at", "the year must be from 2000 to 2999", "poll_year")
-    if new and not old and is_over(new):
-        raise FieldConflict("poll.closes_at", "a new poll must close in the future", "poll_over")
-    if new and old and new["names_shown"] and not old["names_shown"]:
-        raise FieldConflict("poll.names_shown", "hidden names cannot be shown", "names_hidden")
-    is_same = old and new and all(new[name] == old[name] for name in ("question", "multiple", "names_shown"))
-    if has_votes and not (old and new and is_same and set(old["options"]) <= set(new["options"])):
+    if new:
+        _require_valid(new)
+        if not old and is_over(new):
+            raise FieldConflict("poll.closes_at", "a new poll must close in the future", "poll_over")
+        if old and new["names_shown"] and not old["names_shown"]:
+            raise FieldConflict("poll.names_shown", "hidden names cannot be shown", "names_hidden")
+    if has_votes and not _keeps_meaning_of_votes(old, new):
         raise FieldConflict("poll", "a poll with votes can only get further options and another closing time", "poll_has_votes")
+
+
+def _require_valid(poll: Poll) -> None:
+    if len(set(poll["options"])) < len(poll["options"]):
+        raise FieldConflict("poll.options", "the options must differ", "duplicate")
+    if poll["closes_at"] and not poll["closes_at"].startswith("2"):  # Near its limits, a time overflows in another zone.
+        raise FieldConflict("poll.closes_at", "the year must be from 2000 to 2999", "poll_year")
+
+
+def _keeps_meaning_of_votes(old: Poll | None, new: Poll | None) -> bool:
+    if not old or not new:
+        return False
+    for name in ("question", "multiple", "names_shown"):
+        if new[name] != old[name]:
+            return False
+    return set(old["options"]) <= set(new["options"])
 
 
 def vote_store(article: Article, user_id: int, options: list[str]) -> bool:
@@ -63,11 +83,13 @@ def votes_publish(article: Article) -> None:
 
 def results(article: Article, reader_id: int | None) -> dict[str, Any]:
     """Return the poll with its votes, as `polls_api.PollOutput` describes it. Raises FieldConflict if there is none."""
-    poll, votes = poll_of(article), dict(article.votes.order_by("id").values_list("user_id", "options"))
-    voters = {text: [user_id for user_id, options in votes.items() if text in options] for text in poll["options"]}
-    rows = [
-        {"text": text, "count": len(ids), "voter_ids": ids if poll["names_shown"] else [], "is_chosen": reader_id in ids}
-        for text, ids in voters.items()
-    ]
-    is_open = not (is_over(poll) or article.locked or article.hidden_reason)
-    return {**poll, "version": article.version, "is_open": is_open, "voter_count": len(votes), "results": rows}
+    poll = poll_of(article)
+    votes = dict(article.votes.order_by("id").values_list("user_id", "options"))
+    rows = []
+    for option in poll["options"]:
+        voter_ids = [user_id for user_id, chosen in votes.items() if option in chosen]
+        count = len(voter_ids)
+        shown_ids = voter_ids if poll["names_shown"] else []
+        rows.append({"text": option, "count": count, "voter_ids": shown_ids, "is_chosen": reader_id in voter_ids})
+    voter_count = len(votes)
+    return {**poll, "version": article.version, "is_open": is_open(article), "voter_count": voter_count, "results": rows}

@@ -87,18 +87,36 @@ class Section(NamedTuple):
 
 def formatted(text: str, url: str, limit: int) -> str:
     """Return safe HTML of a text's first `limit` characters, or "" if it is too large or too costly to format."""
+    html = markdown.render(text, top_heading=3)
+    if html.startswith(markdown.UNFORMATTED):
+        return ""
+    without_pictures = _PICTURE.sub(_picture_label, html)
+    shortened = Truncator(without_pictures).chars(limit, html=True)
+    clean = _cleaner(url).clean(shortened)
+    if len(clean) > HTML_MAX:
+        return ""
+    return mark_safe(clean)  # noqa: S308 - by nh3
+
+
+def _picture_label(tag: re.Match[str]) -> str:
+    alternative_text = unescape(tag[1])
+    return escape(plain_text.picture_text(alternative_text))
+
+
+def _cleaner(page_url: str) -> nh3.Cleaner:
+    """Return a sanitizer that also adds the inline styles and makes links absolute."""
 
     def absolute(tag: str, name: str, value: str) -> str:
-        if name != "href" or not value.startswith(("/", "#")):
+        if name != "href":
             return value
-        return url if value.startswith(("/pictures/", "#")) else deployment.absolute(None, value)
+        if value.startswith(("/pictures/", "#")):  # On the text's page, the board checks who may see a picture.
+            return page_url
+        if value.startswith("/"):
+            return deployment.absolute(None, value)
+        return value
 
-    # Each picture becomes a short link to the text's page at `url`, where the board checks who may see it.
-    html = _PICTURE.sub(lambda tag: escape(plain_text.picture_text(unescape(tag[1]))), markdown.render(text, top_heading=3))
     styles = {tag: {"style": style} for tag, style in STYLES.items()}
-    cleaner = nh3.Cleaner(markdown.TAGS - {"img"}, None, markdown.ATTRIBUTES, absolute, set_tag_attribute_values=styles)
-    clean = cleaner.clean(Truncator(html).chars(limit, html=True))
-    return "" if len(clean) > HTML_MAX or html.startswith(markdown.UNFORMATTED) else mark_safe(clean)  # noqa: S308 - by nh3
+    return nh3.Cleaner(markdown.TAGS - {"img"}, None, markdown.ATTRIBUTES, absolute, set_tag_attribute_values=styles)
 
 
 def render(site: Site, reader: str, heading: str, paragraphs: list[str], **parts: Any) -> str:

@@ -18,7 +18,7 @@ from django.utils.translation import ngettext
 from board_web import deployment
 from board_web.accounts.models import User
 from board_web.clients import board
-from board_web.clients.schemas import Article, Notification, NotificationPage
+from board_web.clients.schemas import Article, Comment, Notification, NotificationPage
 from board_web.mail import mailer
 from board_web.mail.mail_html import Entry, Link, Section, formatted
 from board_web.mail.models import Frequency, MailItem, Subscription
@@ -41,20 +41,46 @@ class Mail(NamedTuple):
 
 def mails_for(subscription: Subscription, found: NotificationPage, causes: set[str]) -> list[Mail]:
     """Return one mail for each post, or one digest. Raises Refused or Unavailable if the texts cannot be read."""
-    article_ids = sorted({item["article_id"] for item in found["items"] if item["article_id"]})
-    articles = {post["id"]: post for post in board.article_states(article_ids, subscription.user)} if article_ids else {}
+    articles = _fetch_articles(subscription.user, found["items"])
     items = _with_current_texts(subscription.user, found["items"], articles)
-    # For each notification whose mail would contain a whole post: the key by which repeats of that post are recognized.
-    keys = {item["cause"]: _post_key(articles[item["article_id"] or ""]) for item in items if _is_whole_post(item)}
+    whole_posts = _whole_posts(items, articles)
+    keys = {cause: _post_key(article) for cause, article in whole_posts.items()}
     items = _without_repeats(subscription, items, keys)
+    if not items:
+        return []
 
     def mail_of(group: list[Notification], unread: int, covered_causes: set[str]) -> Mail:
+        message = message_for(subscription, found | {"items": group, "unread": unread})
         post_keys = frozenset(keys[item["cause"]] for item in group if item["cause"] in keys)
-        return Mail(message_for(subscription, found | {"items": group, "unread": unread}), covered_causes, post_keys)
+        return Mail(message, covered_causes, post_keys)
 
-    if subscription.frequency == Frequency.DAILY:  # The digest's total leaves out the items that were dropped above.
-        return [mail_of(items, found["unread"] - len(found["items"]) + len(items), set(causes))] if items else []
-    return [mail_of(group, len(group), {item["cause"] for item in group}) for group in _grouped(items, "article_id")]
+    if subscription.frequency == Frequency.DAILY:
+        dropped_count = len(found["items"]) - len(items)
+        return [mail_of(items, found["unread"] - dropped_count, set(causes))]
+    mails = []
+    for group in _grouped(items, "article_id"):
+        causes_of_group = {item["cause"] for item in group}
+        mails.append(mail_of(group, len(group), causes_of_group))
+    return mails
+
+
+def _fetch_articles(reader: User, items: list[Notification]) -> dict[str, Article]:
+    ids = sorted({item["article_id"] for item in items if item["article_id"]})
+    if not ids:
+        return {}
+    return {article["id"]: article for article in board.article_states(ids, reader)}
+
+
+def _fetch_visible_comments(reader: User, items: list[Notification]) -> dict[str, Comment]:
+    ids = sorted({item["comment_id"] for item in items if item["comment_id"]})
+    if not ids:
+        return {}
+    return {comment["id"]: comment for comment in board.comment_states(ids, reader) if not comment["hidden_reason"]}
+
+
+def _whole_posts(items: list[Notification], articles: dict[str, Article]) -> dict[str, Article]:
+    """Return the posts that a mail would contain in full, by the causes of their notifications."""
+    return {item["cause"]: articles[item["article_id"] or ""] for item in items if _is_whole_post(item)}
 
 
 def _is_whole_post(item: Notification) -> bool:
@@ -77,24 +103,37 @@ def _without_repeats(subscription: Subscription, items: list[Notification], keys
 
 def _with_current_texts(reader: User, items: list[Notification], articles: dict[str, Article]) -> list[Notification]:
     """Put each whole text in place of its excerpt, and leave out what the reader cannot open any more."""
-    comment_ids = sorted({item["comment_id"] for item in items if item["comment_id"]})
-    comments = {comment["id"]: comment for comment in board.comment_states(comment_ids, reader)} if comment_ids else {}
-    current = []
+    comments = _fetch_visible_comments(reader, items)
+    updated = []
     for item in items:
-        article, comment = articles.get(item["article_id"] or ""), comments.get(item["comment_id"] or "")
-        # A notification has no title if the reader has blocked the post's author, or that account is deleted. Keep it blank.
-        title = article["title"] if article is not None and item["title"] else ""
-        # Moderation decisions and entries without a post are always kept.
-        if item["kind"] == "decision" or item["article_id"] is None:
-            text = comment["content"] if article is not None and comment is not None and not comment["hidden_reason"] else ""
-        elif article is None or (item["comment_id"] and (comment is None or comment["hidden_reason"])):
-            continue  # The post or the comment is deleted, hidden or unreadable.
-        elif comment is not None:
-            text = comment["content"]
-        else:
-            text = article["content"] if title else ""
-        current.append(item | {"title": title, "excerpt": text})
-    return current
+        article = articles.get(item["article_id"] or "")
+        comment = comments.get(item["comment_id"] or "")
+        if _is_still_mailed(item, article, comment):
+            updated.append(_with_text(item, article, comment))
+    return updated
+
+
+def _is_still_mailed(item: Notification, article: Article | None, comment: Comment | None) -> bool:
+    """Whether to mail this notification. `article` and `comment` are None if they are deleted, hidden or unreadable."""
+    if item["kind"] == "decision" or item["article_id"] is None:
+        return True
+    if item["comment_id"] and comment is None:
+        return False
+    return article is not None
+
+
+def _with_text(item: Notification, article: Article | None, comment: Comment | None) -> Notification:
+    if article is None:
+        return item | {"title": "", "excerpt": ""}
+    # A notification has no title if the reader has blocked the post's author, or that account is deleted. Keep it blank.
+    title = article["title"] if item["title"] else ""
+    if comment is not None:
+        text = comment["content"]
+    elif _is_whole_post(item):
+        text = article["content"]
+    else:
+        text = ""
+    return item | {"title": title, "excerpt": text}
 
 
 def _grouped(items: Iterable[Notification], *fields: str) -> list[list[Notification]]:
@@ -158,16 +197,23 @@ def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
 
 
 def _section(items: list[Notification], names: dict[int, str]) -> Section:
-    entries = []
-    for item in items:
-        writer_id = int(item["actor_id"] or 0)
-        path = address_of(item, item["first_comment_id"])
-        text = markdown.as_text(item["excerpt"], TEXT_MAX) if item["excerpt"] else ""
-        url = deployment.absolute(None, path) if path else ""
-        html = formatted(item["excerpt"], url, TEXT_MAX) if item["excerpt"] else ""
-        entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url, html))
-    section_headline = headline(items[0] | {"count": sum(item["count"] for item in items)})
-    return Section(section_headline, direction.one_line(items[0]["title"] or ""), entries)
+    first = items[0]
+    count = sum(item["count"] for item in items)
+    title = direction.one_line(first["title"] or "")
+    entries = [_entry(item, names) for item in items]
+    return Section(headline(first | {"count": count}), title, entries)
+
+
+def _entry(item: Notification, names: dict[int, str]) -> Entry:
+    writer_id = int(item["actor_id"] or 0)
+    reason = direction.one_line(item["reason"] or "")
+    path = address_of(item, item["first_comment_id"])
+    url = deployment.absolute(None, path) if path else ""
+    text = html = ""
+    if item["excerpt"]:
+        text = markdown.as_text(item["excerpt"], TEXT_MAX)
+        html = formatted(item["excerpt"], url, TEXT_MAX)
+    return Entry(writer_id, names.get(writer_id, ""), text, reason, url, html)
 
 
 def _heading(section: Section) -> str:

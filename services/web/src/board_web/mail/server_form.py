@@ -124,25 +124,42 @@ class ServerForm(ConfirmForm):
         return header
 
     def clean(self) -> None:
-        """Combine the fields into `_server`. The stored password is reused only for the same host, port, encryption and user."""
+        """Combine the fields into `_server`."""
         typed = self.cleaned_data
         if self.is_fixed or self.errors.keys() & {"host", "port", "encryption", "username", "password_of_server"}:
             return
-        _host, pasted_port = _split(self["host"].value().strip())
-        port = pasted_port or typed["port"] or smtp.PORTS[typed["encryption"]]
-        if port > PORT_MAX or typed["port"] not in (None, port):  # The pasted port is invalid, or contradicts the port field.
+        port = self._port()
+        if port is None:
             self.add_error("host", gettext("Enter the name without the port, which has a field of its own."))
             return
-        server = smtp.Server(typed["host"], port, typed["encryption"], typed["username"])
-        is_the_same = self.known is not None and server == replace(self.known, sender="", password="")
-        password = typed["password_of_server"] or (self.known.password if self.known and is_the_same else "")
-        self._server = replace(server, sender=typed.get("sender", ""), password=password)
-        if password and not server.username:
+        account = smtp.Server(typed["host"], port, typed["encryption"], typed["username"])
+        password = typed["password_of_server"] or self._stored_password_for(account)
+        self._server = replace(account, sender=typed.get("sender", ""), password=password)
+        self._check_credentials(self._server)
+
+    def _port(self) -> int | None:
+        """Return the port to use, or None if one that was pasted with the host is invalid or contradicts the port field."""
+        typed_port: int | None = self.cleaned_data["port"]
+        _host, pasted_port = _split(self["host"].value().strip())
+        if not pasted_port:
+            return typed_port or smtp.PORTS[self.cleaned_data["encryption"]]
+        if pasted_port > PORT_MAX or typed_port not in (None, pasted_port):
+            return None
+        return pasted_port
+
+    def _stored_password_for(self, account: smtp.Server) -> str:
+        """Return the stored password, but only for the same host, port, encryption and user."""
+        if self.known is None or account != replace(self.known, sender="", password=""):
+            return ""
+        return self.known.password
+
+    def _check_credentials(self, server: smtp.Server) -> None:
+        if server.password and not server.username:
             self.add_error("username", gettext("Enter the user name that belongs to this password."))
-        elif server.username and not password:
+        elif server.username and not server.password:
             text = gettext("Enter the mail password. A stored one is kept only for the same server, port, encryption and user.")
             self.add_error("password_of_server", text)
-        elif password and server.encryption == smtp.PLAIN and not deployment.is_loopback(server.host):
+        elif server.password and server.encryption == smtp.PLAIN and not deployment.is_loopback(server.host):
             self.add_error("encryption", gettext("The password would be sent unencrypted. Choose STARTTLS or SSL/TLS."))
 
     def apply(self, user: User, address: str) -> bool:

@@ -63,16 +63,27 @@ def server() -> dict[str, Any] | None:
         return None
     value = environment.url(URL_VARIABLE, tuple(PORTS))
     parts = urlsplit(value)
-    host, user, password = parts.hostname or "", unquote(parts.username or ""), unquote(parts.password or "")
     if parts.path not in ("", "/") or parts.query or parts.fragment:
         environment.refuse(URL_VARIABLE, value, f"nothing follows host and port, as in {STARTTLS}://user:password@host:587")
-    if bool(user) != bool(password):
+    parsed = Server(
+        host=parts.hostname or "",
+        port=parts.port or PORTS[parts.scheme],
+        encryption=parts.scheme,
+        username=unquote(parts.username or ""),
+        password=unquote(parts.password or ""),
+    )
+    _check_credentials(parsed, value)
+    return parsed.arguments()
+
+
+def _check_credentials(parsed: Server, value: str) -> None:
+    """Exit if the user and the password in this `value` of BOARD_SMTP_URL cannot be sent, or not safely."""
+    if bool(parsed.username) != bool(parsed.password):
         environment.refuse(URL_VARIABLE, value, f"user and password, or neither, as in {STARTTLS}://user:password@host:587")
-    if not (user + password).isascii():
+    if not (parsed.username + parsed.password).isascii():
         environment.refuse(URL_VARIABLE, value, "user and password of ASCII characters; choose another password")
-    if password and parts.scheme == PLAIN and not is_loopback(host):
+    if parsed.password and parsed.encryption == PLAIN and not is_loopback(parsed.host):
         environment.refuse(URL_VARIABLE, value, f"{PLAIN}:// would send the password unencrypted; use {STARTTLS}:// or {TLS}://")
-    return Server(host, parts.port or PORTS[parts.scheme], parts.scheme, user, password=password).arguments()
 
 
 def sender() -> str:
@@ -109,13 +120,24 @@ def is_tested() -> bool:
 def load() -> Server | None:
     """Return the server that is in use now, or None if the board sends no mail. Without BOARD_SMTP_URL this costs one query."""
     global _has_stored  # noqa: PLW0603 - a cache for `is_configured`, which must not query the database
-    if (arguments := settings.SMTP) is not None:
-        encryption = TLS if arguments.get("use_ssl") else STARTTLS if arguments.get("use_tls") else PLAIN
-        username, password = arguments.get("username") or "", arguments.get("password") or ""
-        return Server(arguments["host"], arguments["port"], encryption, username, settings.DEFAULT_FROM_EMAIL, password)
+    if settings.SMTP is not None:
+        return _server_with(settings.SMTP)
     stored_server = _server_of(_rows().filter(place=_place()).first())  # A row that another deployment saved is paused.
     _has_stored = stored_server is not None
     return stored_server
+
+
+def _server_with(arguments: dict[str, Any]) -> Server:
+    """Return the server that these arguments of Django's SMTP backend describe."""
+    if arguments.get("use_ssl"):
+        encryption = TLS
+    elif arguments.get("use_tls"):
+        encryption = STARTTLS
+    else:
+        encryption = PLAIN
+    username = arguments.get("username") or ""
+    password = arguments.get("password") or ""
+    return Server(arguments["host"], arguments["port"], encryption, username, settings.DEFAULT_FROM_EMAIL, password)
 
 
 def stored() -> Server | None:

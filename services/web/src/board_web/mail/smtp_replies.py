@@ -53,16 +53,32 @@ def is_permanent(error: Exception) -> bool:
     return _reply(error)[0] >= PERMANENT
 
 
+def _wording(error: Exception) -> str:
+    """Return the reply's text in one line and without addresses, whose words could match the patterns."""
+    _code, text = _reply(error)
+    return " ".join(_ADDRESS.sub("", text).split())
+
+
+def _status_in(text: str) -> str:
+    match = _STATUS.search(text)
+    return match[1] if match else ""
+
+
 def concerns_recipient(error: Exception) -> bool:
     """Whether the server says that this recipient's address or mailbox is the problem. In doubt it is False."""
-    is_at_rcpt = isinstance(error, smtplib.SMTPRecipientsRefused)  # The server rejected the RCPT TO command.
-    text = " ".join(_ADDRESS.sub("", _reply(error)[1]).split())  # Without addresses, whose words could match the patterns.
-    if not (is_at_rcpt or isinstance(error, smtplib.SMTPDataError)) or _ABOUT_SENDER.search(text):
+    text = _wording(error)
+    status = _status_in(text)
+    if _ABOUT_SENDER.search(text):
         return False
-    status = match[1] if (match := _STATUS.search(text)) else ""
-    if status in _BAD_ADDRESS or (is_at_rcpt and status in _BAD_MAILBOX):
+    if isinstance(error, smtplib.SMTPDataError):
+        return status in _BAD_ADDRESS
+    if not isinstance(error, smtplib.SMTPRecipientsRefused):  # Before RCPT TO, the server does not know the recipient.
+        return False
+    if status in _BAD_ADDRESS | _BAD_MAILBOX:
         return True
-    return is_at_rcpt and status in _UNSPECIFIC and bool(_NO_RECIPIENT.search(text)) and not _ABOUT_POLICY.search(text)
+    if status not in _UNSPECIFIC or _ABOUT_POLICY.search(text):
+        return False
+    return bool(_NO_RECIPIENT.search(text))
 
 
 def _censored(error: Exception, username: str, password: str) -> tuple[int, str]:

@@ -25,17 +25,36 @@ class PollForm(Form):
         return [self[name] for name in FIELDS]
 
     def clean(self) -> None:
-        question, lines, multiple, names_shown, closes_at = (self.cleaned_data.pop(name, "") for name in FIELDS)
-        options = [" ".join(line.split()) for line in lines.splitlines() if line.strip()]
-        if not (question or options or closes_at):  # A page of an earlier release lacks the fields, and must not remove a poll.
-            self.cleaned_data |= {"poll": None} if "options" in self.data else {}
+        typed = {name: self.cleaned_data.pop(name, "") for name in FIELDS}
+        options = _options_in(typed["options"])
+        closes_at = typed["closes_at"]
+        if not (typed["question"] or options or closes_at):
+            if "options" in self.data:  # A page of an earlier release lacks the fields, and must not remove a poll.
+                self.cleaned_data["poll"] = None
             return
-        if not OPTIONS_MIN <= len(set(options)) == len(options) <= OPTIONS_MAX or max(map(len, options)) > OPTION_MAX:
+        if not _are_valid(options):
             text = _("Enter %(min)d to %(max)d different options of at most %(length)d characters, or empty the poll's fields.")
             self.add_error("options", text % {"min": OPTIONS_MIN, "max": OPTIONS_MAX, "length": OPTION_MAX})
-        question = question or self.cleaned_data.get("title")
-        values = question, options, bool(multiple), not names_shown, closes_at.isoformat() if closes_at else None
-        self.cleaned_data["poll"] = dict(zip(FIELDS, values, strict=True))
+        self.cleaned_data["poll"] = {
+            "question": typed["question"] or self.cleaned_data.get("title"),
+            "options": options,
+            "multiple": typed["multiple"] == "1",
+            "names_shown": typed["names_shown"] != "0",
+            "closes_at": closes_at.isoformat() if closes_at else None,
+        }
+
+
+def _options_in(text: str) -> list[str]:
+    """Return the lines that are not blank, with single spaces between their words."""
+    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+
+
+def _are_valid(options: list[str]) -> bool:
+    if not OPTIONS_MIN <= len(options) <= OPTIONS_MAX:
+        return False
+    if len(set(options)) < len(options):
+        return False
+    return all(len(option) <= OPTION_MAX for option in options)
 
 
 def initial_of(poll: Poll | None) -> dict[str, Any]:

@@ -69,13 +69,26 @@ def vote(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 @require_safe
 @signed_in
 def attendance(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Give the author a row for each name and option. Without the byte order mark, Excel would garble Korean."""
+    """Give the author a row for each name and option."""
     post = board.article_source(article_id, user)
-    if post["writer_id"] != str(user.id) or not post.get("poll") or not (poll := _with_names(article_id, user))["names_shown"]:
+    may_download = post["writer_id"] == str(user.id)
+    if not may_download or not post.get("poll"):
         raise PermissionDenied
-    headers = {"Content-Type": "text/csv; charset=utf-8", "Content-Disposition": f'attachment; filename="poll-{article_id}.csv"'}
-    response = HttpResponse("\N{BYTE ORDER MARK}", headers=headers)
+    poll = _with_names(article_id, user)
+    if not poll["names_shown"]:
+        raise PermissionDenied
     rows = [(str(_("Name")), poll["question"])]
-    rows += [(voter["writer"], result["text"]) for result in poll["results"] for voter in result["voters"]]
-    csv.writer(response, quoting=csv.QUOTE_ALL).writerows([FORMULA.sub(r"\1'", one_line(cell)) for cell in row] for row in rows)
+    for result in poll["results"]:
+        for voter in result["voters"]:
+            rows.append((voter["writer"], result["text"]))
+    return _csv_download(f"poll-{article_id}.csv", rows)
+
+
+def _csv_download(file_name: str, rows: list[tuple[str, str]]) -> HttpResponse:
+    """Return a file in which no cell is a formula. Without the byte order mark, Excel would garble Korean."""
+    headers = {"Content-Type": "text/csv; charset=utf-8", "Content-Disposition": f'attachment; filename="{file_name}"'}
+    response = HttpResponse("\N{BYTE ORDER MARK}", headers=headers)
+    writer = csv.writer(response, quoting=csv.QUOTE_ALL)
+    for row in rows:
+        writer.writerow(FORMULA.sub(r"\1'", one_line(cell)) for cell in row)
     return response
