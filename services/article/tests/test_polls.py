@@ -1,14 +1,15 @@
 """Polls through the REST API: voting, editing, hidden names, privacy, removal, and the events."""
 
 from datetime import timedelta
+from importlib import import_module
 from typing import Any
 
 import pytest
-from article import polls, services
-from article.models import Article, Vote
+from article import poll_backfill, polls, services, writers
+from article.models import AnonymizedVotes, Article, Vote
 from article.republishing import Articles
 from at_once import at_once
-from django.db import transaction
+from django.db import connection, transaction
 from django.test import Client
 from outbox_events import outbox_events
 from service_suite import client_of
@@ -154,3 +155,78 @@ def test_a_republish_states_the_votes_above_the_version_in_the_log() -> None:
         updated, voted = (restated.event for restated in table.restate({article.id: logged}))
     assert updated.data["has_poll"] is True
     assert voted.data == {"article_id": str(article.id), "voter_count": 1, "vote_version": 6}
+
+
+def leave(user_id: int) -> Any:
+    """Send the request with which web removes the votes of a deleted account."""
+    return client_of(user_id).delete(f"/v1/writers/{user_id}/votes").json()
+
+
+@pytest.mark.parametrize("closed_by", ["time", "locked", "hidden"])
+def test_a_closed_poll_keeps_its_totals_without_the_voter_until_it_is_reopened(closed_by: str) -> None:
+    closed = path_of_new(multiple=True)
+    still_open = path_of_new(multiple=True)
+    staff = client_of(STAFF, staff=True)
+    for path in (closed, still_open):
+        vote(path, VOTER, 0, 1)
+        vote(path, OTHER, 0)
+        vote(path, AUTHOR, 1)
+    if closed_by == "time":
+        edit(closed, multiple=True, closes_at=now())
+    else:
+        staff.put(f"{closed}/{closed_by}", {"reason": "over"}, JSON)
+
+    assert leave(VOTER) == leave(OTHER) == {"removed": 2, "remaining": 0}
+    assert leave(VOTER) == {"removed": 0, "remaining": 0}
+    poll = staff.get(f"{closed}/poll").json()
+    assert poll["voter_count"] == 3
+    assert [(result["count"], result["voter_ids"]) for result in poll["results"]] == [(2, []), (2, [str(AUTHOR)])]
+    assert set(Vote.objects.values_list("user_id", flat=True)) == {AUTHOR}
+    assert counts(still_open) == [0, 1]
+
+    if closed_by == "time":
+        edit(closed, multiple=True)
+    else:
+        staff.delete(f"{closed}/{closed_by}")
+    assert counts(closed) == [0, 1]
+    assert outbox_events()[-1].data["voter_count"] == 1
+
+
+@pytest.mark.parametrize("deleted_part", ["", "/text"])
+def test_anonymized_votes_protect_the_options_are_republished_and_leave_with_the_post(deleted_part: str) -> None:
+    path = path_of_new()
+    vote(path, VOTER, 0)
+    edit(path, closes_at=now())
+    leave(VOTER)
+    assert code(edit(path, options=["a", "b"], closes_at=now())) == "poll_has_votes"
+    client_of(AUTHOR).patch(path, {"title": "The result"}, JSON)
+    table = Articles()
+    with transaction.atomic():
+        updated, voted = table.restate({Article.objects.get().id: Logged(table, {})})
+    assert updated.event.data["poll_text"] == "Who is coming?\nyes\nno"
+    assert voted.event.data["voter_count"] == 1
+    client_of(AUTHOR).delete(path + deleted_part)
+    assert not AnonymizedVotes.objects.exists()
+
+
+def test_the_released_argument_of_polls_removes_votes() -> None:
+    vote(path_of_new(), VOTER, 0)
+    assert writers.likes_remove(writer_id=VOTER, by=Caller(VOTER, "voter"), reason="", of_polls=True) == (1, 0)
+    assert not Vote.objects.exists()
+
+
+def test_polls_from_before_the_migration_are_published_once_in_their_version() -> None:
+    visible, hidden, removed, deleted = [path_of_new() for _ in range(4)]
+    client_of(STAFF, staff=True).put(f"{hidden}/hidden", {"reason": "spam"}, JSON)
+    client_of(AUTHOR).patch(removed, {"poll": None}, JSON)
+    migration = import_module("article.migrations.0012_poll_totals_and_backfill").Migration
+    with connection.cursor() as cursor:
+        cursor.execute(migration.operations[-1].sql)
+    client_of(AUTHOR).delete(deleted)
+    earlier_count = len(outbox_events())
+
+    assert poll_backfill.publish_batch()
+    assert not poll_backfill.publish_batch()
+    (event,) = outbox_events()[earlier_count:]
+    assert visible.endswith(event.subject)
+    assert (event.data["version"], event.data["poll_text"]) == (1, "Who is coming?\nyes\nno")

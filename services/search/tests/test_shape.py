@@ -88,6 +88,6 @@ def test_a_small_index_of_shape_1_is_migrated_without_the_log(index: Index) -> N
     run("INSERT INTO live_entry VALUES (5, 0, 1, FALSE, 4096, 1, 1, '2026-01-01T00:00:00.000Z', '정기 모임', 'hiking')")
     import_module("search.migrations.0002_reindex").reindex(None, None)
     index.indexing.store.adopt()
-    assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == 2 else 0)
+    assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == 3 else 0)
     index.write("another")
-    assert index.found("정기모임 hike") == (["5"] if SHAPE == 2 else [])
+    assert index.found("정기모임 hike") == (["5"] if SHAPE == 3 else [])

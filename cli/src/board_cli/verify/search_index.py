@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import NamedTuple
 
+from board_events.fields import poll_text
 from rich.progress import Progress
 
 from board_cli.clients.api import Board, Json, Refused
@@ -26,6 +27,7 @@ class Entry(NamedTuple):
     writer_id: str
     created_at: str
     digest: str
+    poll_digest: str = ""
 
 
 def compare_search(board: Board, origins: SourceData, differences: Differences, progress: Progress) -> None:
@@ -34,16 +36,23 @@ def compare_search(board: Board, origins: SourceData, differences: Differences, 
     words: dict[str, str] = {}
     for name, board_id, item in _readable(board, origins, progress):
         text = f"{item.get('title', '')}\n{item['content']}"
-        expected[name] = Entry(board_id, item["writer_id"], item["created_at"], hashlib.sha256(text.encode()).hexdigest())
+        poll_digest = _digest(poll_text(item["poll"])) if item.get("poll") else ""
+        expected[name] = Entry(board_id, item["writer_id"], item["created_at"], _digest(text), poll_digest)
         # The text's last plain word is searched for. Lines with a Markdown link are skipped, as a link's target is not visible.
         if plain := _WORD.findall("\n".join(line for line in text.split("\n") if "](" not in line)):
             words[name] = plain[-1]
-    found = {_name(entry): Entry(*(entry[field] for field in Entry._fields)) for entry in board.pages("search", "entries")}
+    found = {
+        _name(entry): Entry(*(entry.get(field, "") for field in Entry._fields)) for entry in board.pages("search", "entries")
+    }
     for name in sorted(expected.keys() | found.keys()):
         differences.expect(f"search, {name}", expected.get(name), found.get(name))
     indexed = [name for name in words if found.get(name) == expected[name]]
     for name in progress.track(indexed[:: len(indexed) // SEARCHED_MAX + 1], description="searching"):
         differences.expect(f"search, {name}, found by {words[name]!r}", True, name in _search(board, words[name], expected[name]))
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _name(entry: Json) -> str:

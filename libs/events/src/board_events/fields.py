@@ -89,6 +89,13 @@ def post_texts(values: Mapping[str, Any]) -> dict[str, str]:
     return {name: values[name] for name in POST_TEXTS if name not in OPTIONAL_POST_TEXTS or values.get(name)}
 
 
+def poll_text(poll: Poll | None) -> str:
+    """Return a poll's question and options, one on each line, as events have them. It is empty without a poll."""
+    if poll is None:
+        return ""
+    return "\n".join([poll["question"], *poll["options"]])
+
+
 def comment_texts(values: Mapping[str, Any]) -> dict[str, str]:
     """Pick the texts of a comment from `values`. An optional text that is missing or empty is left out."""
     return {name: values[name] for name in COMMENT_TEXTS if name not in OPTIONAL_COMMENT_TEXTS or values.get(name)}

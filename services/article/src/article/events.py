@@ -6,7 +6,7 @@ event. `reading` is who may read the article's board. A `Decision` is an entry o
 """
 
 from board_events import article as types
-from board_events.fields import post_texts
+from board_events.fields import poll_text, post_texts
 from board_rules.decisions.models import Decision
 from board_rules.reading.policy import EVERYBODY
 from servicekit.envelope import format_time
@@ -35,7 +35,7 @@ def _content(event_type: str, article: Article, reading: str) -> NewEvent:
         "created_at": format_time(article.created_at),
         "modified_at": format_time(article.modified_at),
         "version": article.version,
-        **({"has_poll": True} if article.has_poll else {}),
+        **({"has_poll": True, "poll_text": poll_text(article.poll)} if article.has_poll else {}),
         **({"reading": reading} if reading != EVERYBODY else {}),
     }
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
@@ -76,7 +76,7 @@ def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Onl
 
 def voted(article: Article) -> NewEvent:
     version = article.vote_version
-    data = {"article_id": str(article.id), "voter_count": article.votes.count() if version else 0, "vote_version": version}
+    data = {"article_id": str(article.id), "voter_count": article.count_voters() if version else 0, "vote_version": version}
     return NewEvent(types.VOTED, article.id, data, source=types.SOURCE, aggregate=(types.VOTES, version))
 
 

@@ -84,6 +84,9 @@ class Article(models.Model):
     def has_poll(self) -> bool:
         return self.poll is not None
 
+    def count_voters(self) -> int:
+        return self.votes.count() + AnonymizedVotes.of(self).voter_count
+
 
 class Like(models.Model):
     """One user's like of one article. `Article.like_count` is the number of these rows, kept so that no read has to count."""
@@ -109,6 +112,32 @@ class Vote(models.Model):
     class Meta:
         db_table = "article_vote"
         constraints = [models.UniqueConstraint(fields=["article", "user_id"], name="one_vote_each")]  # noqa: RUF012
+
+
+class AnonymizedVotes(models.Model):
+    """The sum of the votes that deleted accounts have left in a closed poll. It does not say who voted, or when."""
+
+    # No database constraint, so that a process of an earlier release, which does not know this table, can delete the article.
+    article = models.OneToOneField(Article, on_delete=models.CASCADE, primary_key=True, db_constraint=False, related_name="+")
+    voter_count = models.PositiveIntegerField(default=0)
+    counts = models.JSONField(default=dict)  # By the text of an option.
+
+    class Meta:
+        db_table = "article_anonymized_votes"
+
+    @classmethod
+    def of(cls, article: Article) -> "AnonymizedVotes":
+        """Return the article's row, or an unsaved one without votes."""
+        return cls.objects.filter(article=article).first() or cls(article=article)
+
+
+class PollBackfill(models.Model):
+    """An article whose poll is older than the events' field `poll_text`. `poll_backfill` publishes it and deletes this row."""
+
+    article_id = models.BigIntegerField(primary_key=True)
+
+    class Meta:
+        db_table = "article_poll_backfill"
 
 
 class Tombstone(models.Model):

@@ -12,7 +12,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict
 
-from article import audiences, events
+from article import audiences, events, polls
 from article.models import PINNED_MAX, Article, Board
 from article.services import article_for_update, decision_record
 
@@ -30,6 +30,7 @@ def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | Non
         if article.hidden_reason != hidden_reason:
             article.hidden_reason = hidden_reason
             _save_version(article, "hidden_reason", decision)
+            polls.recount_if_reopened(article)
     return article
 
 
@@ -60,6 +61,7 @@ def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str) -> A
         if article.locked != locked:
             article.locked = locked
             _save_moderation(article, "locked", decision)
+            polls.recount_if_reopened(article)
     return article
 
 

@@ -1,6 +1,7 @@
 """The rules of polls (ADR 0141). A function that writes is a step of a transaction that holds the article's row lock."""
 
 import uuid
+from collections import Counter
 from typing import Any
 
 from board_events.fields import Poll
@@ -10,7 +11,7 @@ from servicekit.outbox.publishing import now, publish
 from servicekit.rest.problems import FieldConflict
 
 from article import events
-from article.models import Article
+from article.models import AnonymizedVotes, Article
 
 VOTERS_MAX = 5000  # Each reading of a poll loads all of its votes.
 
@@ -74,6 +75,36 @@ def vote_store(article: Article, user_id: int, options: list[str]) -> bool:
     return True
 
 
+def vote_anonymize(article: Article, user_id: int) -> bool:
+    """Delete the user's vote, but keep it in the totals. Returns False if there is none. No count changes, so no event is due."""
+    vote = article.votes.filter(user_id=user_id).first()
+    if vote is None:
+        return False
+    anonymized = AnonymizedVotes.of(article)
+    anonymized.voter_count += 1
+    counts = Counter(anonymized.counts) + Counter(vote.options)
+    anonymized.counts = dict(sorted(counts.items()))  # The order of the keys must not tell what the first to leave had chosen.
+    anonymized.save()
+    vote.delete()
+    return True
+
+
+def recount_if_reopened(article: Article) -> None:
+    """Drop the anonymized votes of a poll that is open. Nothing could keep their voters from voting a second time."""
+    if not is_open(article):
+        return
+    deleted_count, _ = AnonymizedVotes.objects.filter(article=article).delete()
+    if deleted_count:
+        votes_publish(article)
+
+
+def votes_clear(article: Article) -> None:
+    if article.count_voters():
+        article.votes.all().delete()
+        AnonymizedVotes.objects.filter(article=article).delete()
+        votes_publish(article)
+
+
 def votes_publish(article: Article) -> None:
     article.vote_version += 1
     article.save(update_fields=["vote_version"])
@@ -85,11 +116,12 @@ def results(article: Article, reader_id: int | None) -> dict[str, Any]:
     """Return the poll with its votes, as `polls_api.PollOutput` describes it. Raises FieldConflict if there is none."""
     poll = poll_of(article)
     votes = dict(article.votes.order_by("id").values_list("user_id", "options"))
+    anonymized = AnonymizedVotes.of(article)
     rows = []
     for option in poll["options"]:
         voter_ids = [user_id for user_id, chosen in votes.items() if option in chosen]
-        count = len(voter_ids)
+        count = len(voter_ids) + anonymized.counts.get(option, 0)
         shown_ids = voter_ids if poll["names_shown"] else []
         rows.append({"text": option, "count": count, "voter_ids": shown_ids, "is_chosen": reader_id in voter_ids})
-    voter_count = len(votes)
+    voter_count = len(votes) + anonymized.voter_count
     return {**poll, "version": article.version, "is_open": is_open(article), "voter_count": voter_count, "results": rows}

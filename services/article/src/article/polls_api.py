@@ -38,7 +38,7 @@ class PollFields(serializers.Serializer[Any]):
 
 class PollResultOutput(serializers.Serializer[Any]):
     text = serializers.CharField()
-    count = serializers.IntegerField()
+    count = serializers.IntegerField(help_text="A closed poll also counts accounts that were deleted since it closed.")
     voter_ids = serializers.ListField(child=IdField(), help_text="In the order of their votes; empty if names are hidden.")
     is_chosen = serializers.BooleanField(help_text="Whether the caller chose it.")
 

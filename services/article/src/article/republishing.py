@@ -52,6 +52,7 @@ class Articles(Table):
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
+        # `poll_text` is left out, because older events lack it. Every edit of a poll changes `modified_at`.
         values = [data.get(name) for name in ("board_id", *POST_TEXTS, "has_poll", "modified_at", "reason")]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}

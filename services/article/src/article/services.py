@@ -136,7 +136,7 @@ def article_update(
         if version is not None and article.version != version:
             raise VersionChanged(article)
         if poll is not ...:
-            polls.require_allowed(article.poll, poll, has_votes=article.votes.exists())
+            polls.require_allowed(article.poll, poll, has_votes=article.count_voters() > 0)
             article.poll = poll
         for name, text in {"title": title, "content": content, **_require_declared(optional_texts)}.items():
             if text is not None:
@@ -145,6 +145,7 @@ def article_update(
         article.modified_at = now()
         article.save()
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
+        polls.recount_if_reopened(article)
     return article
 
 
@@ -191,8 +192,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         article.modified_at = now()
         article.version += 1
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
-        if article.votes.all().delete()[0]:
-            polls.votes_publish(article)
+        polls.votes_clear(article)
         if article.pinned:
             article.pinned = False
             article.moderation_version += 1

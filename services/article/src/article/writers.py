@@ -7,13 +7,13 @@ for batches in quick succession. `unit_of_work` is a transaction that also saves
 
 from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
 from servicekit.ids import is_imported
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.identity import Caller
 
-from article import audiences, events
+from article import audiences, events, polls
 from article.models import Article, Like, Vote
-from article.polls import vote_store
 from article.services import decision_record, erase, like_store
 
 BATCH = 50  # How many rows one transaction removes. It is small, because other writers wait for that transaction's locks.
@@ -67,18 +67,48 @@ def articles_hand_over(*, author_id: int, writer_id: int, by: Caller, by_service
 
 
 def likes_remove(*, writer_id: int, by: Caller, reason: str, of_polls: bool = False) -> tuple[int, int]:
-    """Remove a batch of likes, or with `of_polls` of votes, on hidden articles too. Returns how many were removed and remain."""
+    """Remove a batch of likes, on hidden articles too. Returns how many were removed, and how many remain.
+
+    `of_polls` is for released programs, and calls `votes_remove` instead.
+    """
+    if of_polls:
+        return votes_remove(writer_id=writer_id, by=by, reason=reason)
     _require_access(writer_id, by)
-    decision = log.draft("remove_votes" if of_polls else "remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
-    likes = (Vote if of_polls else Like).objects.filter(user_id=writer_id)
+    decision = log.draft("remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
+    likes = Like.objects.filter(user_id=writer_id)
     with unit_of_work():
-        article_ids = list(likes.order_by("-article_id").values_list("article_id", flat=True)[:BATCH])
-        # `like_store` needs the articles locked. The order is the same as in `articles_remove`, so two removals cannot deadlock.
-        batch = Article.objects.select_for_update().filter(id__in=article_ids).order_by("-id")
-        removed = sum(vote_store(post, writer_id, []) if of_polls else like_store(post, writer_id, liked=False) for post in batch)
+        removed = sum(like_store(article, writer_id, liked=False) for article in _lock_batch(likes))
         if removed and by.id != writer_id and not log.is_repeated(decision):
             decision_record(decision)
     return removed, likes.count()
+
+
+def votes_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
+    """Remove a batch of votes. Returns how many were removed, and how many remain.
+
+    If the caller is the voter, as in every deletion of an account, closed polls keep their totals. Staff remove the votes of a
+    spammer, which should never have counted, so that changes closed polls too.
+    """
+    _require_access(writer_id, by)
+    decision = log.draft("remove_votes", log.USER, writer_id, staff_id=by.id, reason=reason)
+    votes = Vote.objects.filter(user_id=writer_id)
+    is_by_staff = by.id != writer_id
+    removed = 0
+    with unit_of_work():
+        for article in _lock_batch(votes):
+            if is_by_staff or polls.is_open(article):
+                removed += polls.vote_store(article, writer_id, [])
+            else:
+                removed += polls.vote_anonymize(article, writer_id)
+        if removed and is_by_staff and not log.is_repeated(decision):
+            decision_record(decision)
+    return removed, votes.count()
+
+
+def _lock_batch(rows: QuerySet[Like] | QuerySet[Vote]) -> list[Article]:
+    """Lock a batch of these rows' articles, in the same order as `articles_remove`, so that two removals cannot deadlock."""
+    article_ids = list(rows.order_by("-article_id").values_list("article_id", flat=True)[:BATCH])
+    return list(Article.objects.select_for_update().filter(id__in=article_ids).order_by("-id"))
 
 
 def _require_access(writer_id: int, by: Caller) -> None:

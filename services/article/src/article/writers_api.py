@@ -73,7 +73,7 @@ class ArticlesView(APIView):
 
 class LikesView(APIView):
     permission_classes = (IsAuthenticated,)
-    of_polls = False
+    of_polls = False  # Only released programs use this.
 
     @extend_schema(operation_id="writers_likes_list", parameters=[ArticlePageQuery], responses=LikeListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
@@ -85,9 +85,9 @@ class LikesView(APIView):
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
-        """Remove a batch of a person's likes, or of their votes, also from closed polls. For that person and staff."""
+        """Remove a batch of a person's likes. For that person and staff."""
         query = query_of(request, ReasonInput)
-        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), of_polls=self.of_polls, **query)
+        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), **query)
         return Response({"removed": removed, "remaining": remaining})
 
 
@@ -102,3 +102,9 @@ class VotesView(LikesView):
         votes = Vote.objects.filter(user_id=writer_id, article_id__lt=query["cursor"] or ID_MAX).order_by("-article_id")
         size = query["page_size"]
         return Response(VoteListOutput(listed(*page(list(votes[: size + 1]), size, lambda vote: str(vote.article_id)))).data)
+
+    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
+    def delete(self, request: Request, writer_id: int) -> Response:
+        """Remove a batch of a person's votes. For that person, whose votes stay in the totals of closed polls, and staff."""
+        removed, remaining = writers.votes_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
+        return Response({"removed": removed, "remaining": remaining})

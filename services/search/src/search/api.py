@@ -109,6 +109,7 @@ class EntriesQuery(PageQuery):
 
 class EntryOutput(EntryFields):
     digest = serializers.CharField(help_text="SHA-256 of the title, a line feed and the content. A comment's title is empty.")
+    poll_digest = serializers.CharField(required=False, help_text="SHA-256 of the events' `poll_text`, if there is a poll.")
 
 
 class EntriesOutput(serializers.Serializer[Any]):
@@ -132,8 +133,11 @@ def _hit(hit: selectors.Hit) -> dict[str, Any]:
     return {**_fields(hit.entry), "article_writer_id": str(hit.article_writer_id), **texts}
 
 
-def _digest(entry: Entry) -> str:
-    return hashlib.sha256(f"{entry.title or ''}\n{entry.content}".encode()).hexdigest()
+def _digests(entry: Entry) -> dict[str, str]:
+    digests = {"digest": hashlib.sha256(f"{entry.title or ''}\n{entry.content}".encode()).hexdigest()}
+    if entry.poll_text:
+        digests["poll_digest"] = hashlib.sha256(entry.poll_text.encode()).hexdigest()
+    return digests
 
 
 class SearchView(APIView):
@@ -165,4 +169,4 @@ class EntriesView(APIView):
         entries = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []
         # The cursor is an entry's `place`: its number in the index, which sorts by creation time.
         items, next_cursor = page(entries, query["page_size"], lambda entry: str(entry.place))
-        return Response(listed([{**_fields(entry), "digest": _digest(entry)} for entry in items], next_cursor))
+        return Response(listed([{**_fields(entry), **_digests(entry)} for entry in items], next_cursor))

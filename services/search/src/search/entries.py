@@ -42,6 +42,11 @@ class Entry(NamedTuple):
     created_at: str | None = None
     title: str | None = None
     content: str | None = None
+    poll_text: str | None = None
+
+    def poll_lines(self) -> list[str]:
+        """Return the question and the options of an article's poll. They are plain text."""
+        return (self.poll_text or "").splitlines()
 
     def optional_texts(self) -> list[str]:
         """Return the texts besides title and content that are not empty. They are plain text, and searched like the content."""
@@ -77,7 +82,9 @@ def _terms(entry: Entry) -> list[str]:
     filters = filter_terms(kind, entry.board_id, entry.writer_id)
     filters += filter_terms(None, entry.board_id, None) + filter_terms(None, None, entry.writer_id)
     # The term "|" keeps a phrase from matching across the end of one text and the beginning of the next.
-    optional = [term for value in entry.optional_texts() for term in (*text.terms(text.fold(text.composed(value))), "|")]
+    optional = []
+    for value in entry.optional_texts() + entry.poll_lines():
+        optional += [*text.terms(text.fold(text.composed(value))), "|"]
     return [*filters, *in_title(title), *title, "|", *optional, *text.terms(text.fold(text.plain(entry.content or "")))]
 
 

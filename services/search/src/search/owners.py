@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from board_events.fields import comment_texts, post_texts
+from board_events.fields import comment_texts, poll_text, post_texts
 from django.conf import settings
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
@@ -30,6 +30,8 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
         if article is None or int(article["board_id"]) != entry.board_id:
             return False
         if entry.comment_id == ARTICLE:  # The entry is an article, not a comment.
+            if entry.poll_text and entry.poll_text != poll_text(article.get("poll")):
+                return False
             return post_texts(article) == post_texts(entry._asdict())
         return entry.comment_id in comments and comment_texts(comments[entry.comment_id]) == comment_texts(entry._asdict())
 

@@ -27,7 +27,7 @@ def article_written(entries: Entries, data: Data) -> None:
     """Index an article that was created, edited, moved or restored."""
     before = entries.get(int(data["article_id"]), ARTICLE)
     place = entries.new_place(data["created_at"]) if before.place is None else before.place
-    texts: Data = {name: data.get(name) for name in ("created_at", *POST_TEXTS)}
+    texts: Data = {name: data.get(name) for name in ("created_at", "poll_text", *POST_TEXTS)}
     board_id, writer_id = int(data["board_id"]), int(data["writer_id"])
     after = Entry(before.article_id, ARTICLE, data["version"], place=place, board_id=board_id, writer_id=writer_id, **texts)
     _replace_article(entries, before, after)
@@ -44,8 +44,15 @@ def article_deleted(entries: Entries, data: Data) -> None:
     _replace_article(entries, before, Entry(before.article_id, ARTICLE, data["version"], is_deleted=True))
 
 
+def _supersedes(after: Entry, before: Entry) -> bool:
+    if after.version != before.version:
+        return after.version > before.version
+    # A poll that is older than the field `poll_text` is published again with it, in the same version.
+    return after.poll_text is not None and after._replace(poll_text=None) == before
+
+
 def _replace_article(entries: Entries, before: Entry, after: Entry) -> None:
-    if after.version <= before.version:
+    if not _supersedes(after, before):
         return
     entries.replace(before, after)
     if after.board_id != before.board_id or after.is_deleted:

@@ -138,10 +138,16 @@ def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], freshness: F
 def _excerpt(entry: Entry, marker: Marker) -> Marked:
     """Return a highlighted excerpt. Quotations are shortened, unless only they have the matches."""
     other_texts, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
-    excerpt = marker.excerpt(" ".join([*other_texts, text.shown(content, shortens_quotations=True)]))
+    poll = text.composed(" · ".join(entry.poll_lines()))
+
+    def excerpt_with(shown_content: str) -> Marked:
+        parts = [*other_texts, shown_content, poll]
+        return marker.excerpt(" ".join(filter(None, parts)))
+
+    excerpt = excerpt_with(text.shown(content, shortens_quotations=True))
     if excerpt.marks or ">" not in content:  # `>` begins a quotation in Markdown.
         return excerpt
-    with_quotations = marker.excerpt(" ".join([*other_texts, text.shown(content)]))
+    with_quotations = excerpt_with(text.shown(content))
     return with_quotations if with_quotations.marks else excerpt
 
 

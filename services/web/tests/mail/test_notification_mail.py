@@ -392,3 +392,21 @@ def test_the_logo_is_embedded_as_a_small_png(club: Club, monkeypatch: pytest.Mon
     assert f'src="cid:{part["Content-ID"].strip("<>")}"' in text_of(message, "html")
     with Image.open(io.BytesIO(part.get_content())) as embedded:
         assert (embedded.format, embedded.size) == ("PNG", (128, 64))
+
+
+@pytest.mark.parametrize(
+    ("frequency", "year", "state"), [("at_once", 2999, "Open the post to vote."), ("daily", 2020, "is closed")]
+)
+def test_a_poll_is_in_the_mail_of_its_post_but_not_of_a_comment(club: Club, frequency: str, year: int, state: str) -> None:
+    club.subscribe(frequency)
+    club.write("1", "So long that it is cut. " * 500, is_comment=False)
+    poll = {"question": "Who shall be treasurer?", "options": ["<b>Ann</b>", "*Noor*"], "multiple": True, "names_shown": False}
+    club.posts["1"] |= {"locked": False, "poll": poll | {"closes_at": f"{year}-01-01T00:00:00.000Z"}}
+    (text,) = club.retry()
+    page = text_of(club.messages()[0], "html")
+    for words in (poll["question"], *poll["options"], "Names are hidden.", "several", f"Deadline {year}-01-01 09:00 KST", state):
+        assert words in text
+        assert html.escape(words) in page
+    club.write("1", "A comment")
+    (text,) = club.retry()
+    assert "treasurer" not in text

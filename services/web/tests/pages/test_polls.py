@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
+from board_web.accounts.models import User
 from board_web.caching import hot_posts
 
 pytestmark = pytest.mark.full
@@ -84,3 +85,16 @@ def test_the_author_downloads_names_that_a_spreadsheet_takes_as_text(join: Join,
     assert voter.get(path).status == 403
     article["poll"]["names_shown"] = False
     assert author.get(path).status == 403
+
+
+def test_staff_get_the_names_unless_they_are_hidden(join: Join, services: BoardServices) -> None:
+    staff = join("minji")
+    User.objects.update(is_staff=True)
+    article = services.article(poll=dict(POLL))
+    services.now.votes[article["id"], join("junho").id] = ["no"]
+    page = f"/a/{article['id']}"
+    assert "votes.csv" in staff.get(page).html
+    assert b'"junho","no"' in staff.get(f"{page}/votes.csv").response.content
+    article["poll"]["names_shown"] = False
+    assert "votes.csv" not in staff.get(page).html
+    assert staff.get(f"{page}/votes.csv").status == 403

@@ -53,6 +53,14 @@ class Link(NamedTuple):
     url: str
 
 
+class PollSummary(NamedTuple):
+    """What a mail says about a poll, as plain text. It has no votes, which would be out of date when it is read."""
+
+    question: str
+    options: list[str]
+    notes: list[str]  # Such as the deadline.
+
+
 class Entry(NamedTuple):
     """One notification. Any part may be empty, and only `html` is not plain text."""
 
@@ -62,6 +70,7 @@ class Entry(NamedTuple):
     reason: str  # Staff's reason, if it is about a moderation decision.
     url: str
     html: str = ""  # The text, from `formatted`.
+    poll: PollSummary | None = None
 
     @property
     def initial(self) -> str:

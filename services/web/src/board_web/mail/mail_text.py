@@ -9,9 +9,11 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
+from board_events.fields import Poll
 from board_rules.text_limits import COMMENT_MAX
 from django.core.mail import EmailMessage
 from django.urls import reverse
+from django.utils import dateformat, timezone
 from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
 
@@ -20,10 +22,11 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.schemas import Article, Comment, Notification, NotificationPage
 from board_web.mail import mailer
-from board_web.mail.mail_html import Entry, Link, Section, formatted
+from board_web.mail.mail_html import Entry, Link, PollSummary, Section, formatted
 from board_web.mail.models import Frequency, MailItem, Subscription
 from board_web.markup import direction, markdown
 from board_web.notifications.wording import address_of, headline
+from board_web.site.current import current
 
 # The most characters of a text in a mail. Every comment fits, with the list markers that are added. A longer post is cut.
 TEXT_MAX = COMMENT_MAX + 1000
@@ -48,9 +51,10 @@ def mails_for(subscription: Subscription, found: NotificationPage, causes: set[s
     items = _without_repeats(subscription, items, keys)
     if not items:
         return []
+    polls = _polls_of(whole_posts)
 
     def mail_of(group: list[Notification], unread: int, covered_causes: set[str]) -> Mail:
-        message = message_for(subscription, found | {"items": group, "unread": unread})
+        message = message_for(subscription, found | {"items": group, "unread": unread}, polls)
         post_keys = frozenset(keys[item["cause"]] for item in group if item["cause"] in keys)
         return Mail(message, covered_causes, post_keys)
 
@@ -81,6 +85,29 @@ def _fetch_visible_comments(reader: User, items: list[Notification]) -> dict[str
 def _whole_posts(items: list[Notification], articles: dict[str, Article]) -> dict[str, Article]:
     """Return the posts that a mail would contain in full, by the causes of their notifications."""
     return {item["cause"]: articles[item["article_id"] or ""] for item in items if _is_whole_post(item)}
+
+
+def _polls_of(posts: dict[str, Article]) -> dict[str, PollSummary]:
+    polls = {}
+    for cause, post in posts.items():
+        if poll := post.get("poll"):
+            polls[cause] = _poll_summary(poll, is_locked=post["locked"])
+    return polls
+
+
+def _poll_summary(poll: Poll, *, is_locked: bool) -> PollSummary:
+    notes = [_("Readers see who chose what.") if poll["names_shown"] else _("Names are hidden.")]
+    if poll["multiple"]:
+        notes.append(_("You can choose several options."))
+    is_over = False
+    if poll["closes_at"]:
+        current.load()  # This applies the site's time zone, which staff may have changed since the worker's last mail.
+        closes_at = timezone.localtime(datetime.fromisoformat(poll["closes_at"]))
+        notes.append(_("Deadline") + " " + dateformat.format(closes_at, "Y-m-d H:i T"))
+        is_over = closes_at <= timezone.now()
+    notes.append(_("Voting is closed.") if is_over or is_locked else _("Open the post to vote."))
+    options = [direction.one_line(option) for option in poll["options"]]
+    return PollSummary(direction.one_line(poll["question"]), options, notes)
 
 
 def _is_whole_post(item: Notification) -> bool:
@@ -143,12 +170,15 @@ def _grouped(items: Iterable[Notification], *fields: str) -> list[list[Notificat
     return list(groups.values())
 
 
-def message_for(subscription: Subscription, found: NotificationPage) -> EmailMessage:
-    """Build one mail of these notifications. If all are about one post, mail programs thread it with others about that post."""
+def message_for(subscription: Subscription, found: NotificationPage, polls: dict[str, PollSummary] | None = None) -> EmailMessage:
+    """Build one mail of these notifications. If all are about one post, mail programs thread it with others about that post.
+
+    `polls` has the polls to show, by the causes of their notifications.
+    """
     items, count = found["items"], found["unread"]
     names = dict(User.objects.filter(id__in=[item["actor_id"] for item in items if item["actor_id"]]).values_list("id", "name"))
     posts = _grouped(items, "article_id")
-    sections = [_section(group, names) for post in posts for group in _grouped(post, "kind", "action")]
+    sections = [_section(group, names, polls or {}) for post in posts for group in _grouped(post, "kind", "action")]
     paragraphs = [text for section in sections for text in (_heading(section), *map(_paragraph, section.entries)) if text]
     overflow = []  # A closing line about the notifications that did not fit.
     if (more := count - sum(item["count"] for item in items)) > 0:
@@ -196,15 +226,15 @@ def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
     return {"In-Reply-To": root_id, "References": root_id}
 
 
-def _section(items: list[Notification], names: dict[int, str]) -> Section:
+def _section(items: list[Notification], names: dict[int, str], polls: dict[str, PollSummary]) -> Section:
     first = items[0]
     count = sum(item["count"] for item in items)
     title = direction.one_line(first["title"] or "")
-    entries = [_entry(item, names) for item in items]
+    entries = [_entry(item, names, polls.get(item.get("cause", ""))) for item in items]
     return Section(headline(first | {"count": count}), title, entries)
 
 
-def _entry(item: Notification, names: dict[int, str]) -> Entry:
+def _entry(item: Notification, names: dict[int, str], poll: PollSummary | None) -> Entry:
     writer_id = int(item["actor_id"] or 0)
     reason = direction.one_line(item["reason"] or "")
     path = address_of(item, item["first_comment_id"])
@@ -213,7 +243,7 @@ def _entry(item: Notification, names: dict[int, str]) -> Entry:
     if item["excerpt"]:
         text = markdown.as_text(item["excerpt"], TEXT_MAX)
         html = formatted(item["excerpt"], url, TEXT_MAX)
-    return Entry(writer_id, names.get(writer_id, ""), text, reason, url, html)
+    return Entry(writer_id, names.get(writer_id, ""), text, reason, url, html, poll)
 
 
 def _heading(section: Section) -> str:
@@ -223,4 +253,11 @@ def _heading(section: Section) -> str:
 def _paragraph(entry: Entry) -> str:
     reason = f"{_('Reason:')} {entry.reason}" if entry.reason else ""
     indented = "\n".join(f"{INDENT}{line}".rstrip() for line in entry.text.split("\n"))
-    return "\n".join(filter(None, (f"{entry.writer}:" if entry.writer else "", indented, reason, entry.url)))
+    writer = f"{entry.writer}:" if entry.writer else ""
+    poll = _poll_paragraph(entry.poll) if entry.poll else ""
+    return "\n".join(filter(None, (writer, indented, poll, reason, entry.url)))
+
+
+def _poll_paragraph(poll: PollSummary) -> str:
+    options = [f"{INDENT}- {option}" for option in poll.options]
+    return "\n".join(["", _("Poll") + ":", INDENT + poll.question, *options, *poll.notes])

@@ -36,6 +36,11 @@ def _with_names(article_id: int, user: User | None) -> board.Json:
     for result in poll["results"]:
         result["voters"] = [{"writer_id": voter_id} for voter_id in result["voter_ids"]]
     people.add_names(voter for result in poll["results"] for voter in result["voters"])
+    if poll["names_shown"]:
+        # A closed poll still counts the votes of deleted accounts. They are listed too, so that the names add up to the totals.
+        for result in poll["results"]:
+            deleted_count = result["count"] - len(result["voters"])
+            result["voters"] += [{"writer": str(_("former member"))}] * deleted_count
     return poll
 
 
@@ -69,9 +74,9 @@ def vote(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 @require_safe
 @signed_in
 def attendance(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Give the author a row for each name and option."""
+    """Give the author and staff a row for each name and option."""
     post = board.article_source(article_id, user)
-    may_download = post["writer_id"] == str(user.id)
+    may_download = user.is_staff or post["writer_id"] == str(user.id)
     if not may_download or not post.get("poll"):
         raise PermissionDenied
     poll = _with_names(article_id, user)
