@@ -374,10 +374,19 @@ def _check_voters_on_page(visit: Visit, whole: str, where: str) -> None:
 
 
 def _check_attendance(visit: Visit, response: Response, where: str) -> None:
-    """Only the post's writer gets the list, and only if the names are shown."""
+    """Only the post's writer and staff get the list, and only if the names are shown."""
     post, poll, reader = visit.post, visit.post.poll, visit.reader
     rows = list(csv.reader(response.text.splitlines()))[1:] if response.status == 200 else None
     expected = None
-    if poll and poll.names_shown and reader is post.writer and reader.is_active and visit.club.may_read(reader, post):
-        expected = [[voter.name, option] for option in poll.options for voter in poll.voters_of(option)]
+    if (
+        poll
+        and poll.names_shown
+        and (reader is post.writer or reader.is_staff)
+        and reader.is_active
+        and visit.club.may_read(reader, post)
+    ):
+        expected = []
+        for option in poll.options:
+            expected += [[voter.name, option] for voter in poll.voters_of(option)]
+            expected += [["former member", option]] * poll.anonymized_count(option)
     expect(rows == expected, f"{where} gives {reader.name} {rows}, and the model {expected}")

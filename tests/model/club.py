@@ -98,6 +98,14 @@ class Poll:
     closes_at: datetime | None = None
     is_over: bool = False
     votes: dict[Person, set[str]] = field(default_factory=dict)
+    anonymized_votes: list[set[str]] = field(default_factory=list)  # Of accounts that were deleted while it was closed.
+
+    @property
+    def voter_count(self) -> int:
+        return len(self.votes) + len(self.anonymized_votes)
+
+    def anonymized_count(self, option: str) -> int:
+        return sum(option in options for options in self.anonymized_votes)
 
     @property
     def markers(self) -> set[str]:
@@ -184,6 +192,10 @@ class Post(Text):
             self.empty()
         else:
             self.is_deleted = True
+
+    def recount_if_reopened(self) -> None:
+        if self.poll and self.takes_votes:
+            self.poll.anonymized_votes = []
 
     def remove_like_and_vote(self, person: Person) -> None:
         self.likes.discard(person)
@@ -321,6 +333,8 @@ class Club:
     def delete_account(self, person: Person) -> None:
         person.has_left = True
         for post in self.posts:
+            if post.poll and person in post.poll.votes and not post.takes_votes:
+                post.poll.anonymized_votes.append(post.poll.votes[person])
             post.remove_like_and_vote(person)
             for comment in post.comments:
                 comment.is_deleted |= comment.writer is person

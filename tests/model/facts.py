@@ -73,14 +73,14 @@ def _poll(visit: Visit, body: Json | None) -> tuple[object, object]:
     results = [
         {
             "text": option,
-            "count": len(voters := poll.voters_of(option)),
+            "count": len(voters := poll.voters_of(option)) + poll.anonymized_count(option),
             "voter_ids": [voter.id for voter in voters if poll.names_shown],
             "is_chosen": visit.reader in voters,
         }
         for option in poll.options
     ]
     facts = {name: getattr(poll, name) for name in ("question", "multiple", "names_shown", "closes_at")}
-    facts |= {"is_open": visit.post.takes_votes, "voter_count": len(poll.votes), "results": results}
+    facts |= {"is_open": visit.post.takes_votes, "voter_count": poll.voter_count, "results": results}
     closes_at = body["closes_at"] and datetime.fromisoformat(body["closes_at"])
     return {name: body[name] for name in facts} | {"closes_at": closes_at}, facts
 

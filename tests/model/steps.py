@@ -384,9 +384,9 @@ class Steps:
         post, poll = self._with_poll(pick)
         changes: list[tuple[Poll | None, bool]] = [
             (replace(poll, options=[*poll.options, self.run.marker("option")][:OPTIONS_MAX]), True),
-            (replace(poll, options=[self.run.marker("option"), *poll.options[1:]]), not poll.votes),
-            (replace(poll, names_shown=not poll.names_shown), poll.names_shown and not poll.votes),
-            (None, not poll.votes),
+            (replace(poll, options=[self.run.marker("option"), *poll.options[1:]]), not poll.voter_count),
+            (replace(poll, names_shown=not poll.names_shown), poll.names_shown and not poll.voter_count),
+            (None, not poll.voter_count),
         ]
         changed, is_possible = pick.choice(changes)
         self._edit_poll(post, changed, pick, is_possible=is_possible)
@@ -400,6 +400,7 @@ class Steps:
         call = "article", "PATCH", f"articles/{post.id}", {"poll": poll and _poll_json(poll)}
         if run.attempt(person, form, call, is_allowed=may_edit and is_possible, pick=pick):
             post.poll = poll
+            post.recount_if_reopened()
         run.touch(post)
 
     @step(weight=7)
@@ -653,6 +654,7 @@ class Steps:
         text = choose(pick, [text for text in self.club.texts() if text.is_hidden and not text.post.is_deleted])
         if self._decide(text, "restore", pick):
             text.is_hidden = False
+            text.post.recount_if_reopened()
             self.run.notifications.moved_or_restored(text.post)
 
     @step(weight=7)
@@ -671,6 +673,7 @@ class Steps:
     def lock(self, pick: Random) -> None:
         post = choose(pick, [post for post in self.club.living_posts if post.is_locked] or self.club.living_posts)
         post.is_locked ^= self._decide(post, "unlock" if post.is_locked else "lock", pick)
+        post.recount_if_reopened()
 
     @step(weight=2)
     def pin(self, pick: Random) -> None:
