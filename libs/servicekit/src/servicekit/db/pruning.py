@@ -2,9 +2,9 @@
 
 import time
 from collections.abc import Mapping
-from datetime import datetime, timedelta
+from datetime import timedelta
 
-from django.db.models import Model
+from django.db.models import Model, Q
 from django.utils import timezone
 
 from servicekit.db.sqlite_lock import write_lock
@@ -14,10 +14,21 @@ PRUNE_ROWS = 1000
 
 
 class Pruning:
-    """Deletes rows that are older than `keep`. `times` maps each model to the timestamp field that its age counts from."""
+    """Deletes rows that are older than `keep`. `times` maps each model to the timestamp field that its age counts from.
 
-    def __init__(self, keep: timedelta, times: Mapping[type[Model], str], using: str | None = None) -> None:
+    `only` maps a model to a further condition that its rows must meet.
+    """
+
+    def __init__(
+        self,
+        keep: timedelta,
+        times: Mapping[type[Model], str],
+        using: str | None = None,
+        *,
+        only: Mapping[type[Model], Q] | None = None,
+    ) -> None:
         self._keep, self._times, self._using = keep, times, using
+        self._only = only or {}
         self._pruned_at = time.monotonic()
 
     def prune_if_due(self) -> None:
@@ -25,13 +36,17 @@ class Pruning:
         if time.monotonic() - self._pruned_at < PRUNE_SECONDS:
             return
         cutoff = timezone.now() - self._keep
-        if max(_remove(model, field, cutoff, self._using) for model, field in self._times.items()) < PRUNE_ROWS:
+        counts = []
+        for model, field in self._times.items():
+            expired = Q(**{f"{field}__lt": cutoff}) & self._only.get(model, Q())
+            counts.append(_remove(model, expired, self._using))
+        if max(counts) < PRUNE_ROWS:
             self._pruned_at = time.monotonic()
 
 
-def _remove(model: type[Model], field: str, cutoff: datetime, using: str | None) -> int:
-    """Delete up to PRUNE_ROWS rows from before `cutoff`, and return their number."""
-    expired = model._default_manager.db_manager(using).filter(**{f"{field}__lt": cutoff})
+def _remove(model: type[Model], condition: Q, using: str | None) -> int:
+    """Delete up to PRUNE_ROWS rows that meet the condition, and return their number."""
+    expired = model._default_manager.db_manager(using).filter(condition)
     keys = list(expired.values_list("pk", flat=True)[:PRUNE_ROWS])
     if not keys:
         return 0
