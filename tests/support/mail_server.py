@@ -49,6 +49,7 @@ class MailServer:
         # The reply to each command that is refused. With `refused_text`, only the mails that have it are.
         self.refusals: dict[str, str] = {}
         self.refused_text = ""
+        self.greetings = 0  # Without STARTTLS, this is the number of connections.
         # Gets the connection after a mail is stored, and returns the reply. It can be slow, or hang up.
         self.after_data: Callable[[Any], Awaitable[str]] | None = None
 
@@ -56,6 +57,7 @@ class MailServer:
         return self.refusals.get(command) if self.refused_text.encode() in content or not self.refused_text else None
 
     async def handle_EHLO(self, server: Any, session: Any, envelope: Any, hostname: str, responses: list[str]) -> list[str]:
+        self.greetings += 1
         session.host_name = hostname
         return [refusal] if (refusal := self._refusal("EHLO")) else responses
 

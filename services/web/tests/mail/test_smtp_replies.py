@@ -9,6 +9,7 @@ import smtplib
 
 import pytest
 from board_web.mail import smtp_replies
+from django.utils import translation
 
 
 def refusal(command: str, reply: str) -> Exception:
@@ -60,3 +61,25 @@ def test_description_of_a_reply_has_no_address_password_or_control_character() -
     error = refusal("RCPT", f"554 <mina@example.org>:\n\x1bdenied hunter2 {sent} {'x' * 1000}")
     described = smtp_replies.describe(error, "me", "hunter2")
     assert described.startswith("the server answered 554 <…>: denied … … xxx") and len(described) < 400
+
+
+@pytest.mark.parametrize(
+    ("error", "is_throttling", "advises_waiting"),
+    [
+        (smtplib.SMTPAuthenticationError(454, b"4.7.0 Cannot authenticate now"), True, True),
+        (smtplib.SMTPConnectError(421, b"busy"), True, True),
+        (refusal("MAIL", "421 4.7.0 Try again later"), True, True),
+        (refusal("RCPT", "450 4.7.1 too much mail from this sender"), True, True),
+        (refusal("DATA", "550 5.4.5 Daily user sending limit exceeded"), True, True),
+        (refusal("RCPT", "450 4.2.0 <quota@example.org>: greylisted"), False, True),
+        (refusal("RCPT", "452 4.2.2 over quota"), False, True),
+        (refusal("DATA", "552 5.3.4 Message size exceeds fixed limit"), False, False),
+        (smtplib.SMTPAuthenticationError(535, b"5.7.8 Bad credentials"), False, False),
+        (OSError("Too many open files"), False, False),
+    ],
+)
+def test_temporary_codes_and_sending_limits_advise_waiting(error: Exception, is_throttling: bool, advises_waiting: bool) -> None:
+    assert smtp_replies.is_throttling(error) == is_throttling
+    assert ("so wait" in smtp_replies.describe(error, "", "")) == advises_waiting
+    with translation.override("en"):
+        assert ("Wait, and try the same settings" in smtp_replies.explain(error, "", "")) == advises_waiting

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 from board_web.accounts import admission, expiry
 from board_web.accounts.models import Invitation, User
-from board_web.mail import invitation_mail, mail_status, notification_mail, subscriptions
+from board_web.mail import invitation_mail, mail_status, notification_mail, pacing, subscriptions
 from board_web.mail.models import ConfirmationMail, MailBatch
 from board_web.staff import inviting, member_list
 from django.core.files.uploadedfile import SimpleUploadedFile
@@ -150,6 +150,7 @@ def test_a_deferred_mail_waits_behind_the_others(staff: Visitor, running: MailSe
     Invitation.objects.exclude(due_at=None).update(due_at=now())
     assert [invitation.note for invitation in invitation_mail.waiting()] == ["박준", "김민지"]
     running.refusals = {}
+    pacing.resume()  # The 421 has paused bulk mail.
     deliver()
     assert states()["김민지"] == "sent" and len(running.texts) == 3 and mail_status.failure() is None
 

@@ -6,6 +6,7 @@ A notification is acknowledged only after its unique `MailItem` is stored, so a 
 import threading
 from datetime import datetime, timedelta
 
+from django.db.models import Q
 from servicekit.db.pruning import Pruning
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
@@ -30,7 +31,10 @@ class MailCollector(LeaderPeriodic):
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
         # Old items are deleted only after AGE_MAX, when their notifications are too old to be mailed again.
-        self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at", SentMail: "waits_until"})
+        # An item that still waits for a sending limit stays.
+        self._pruning = Pruning(
+            AGE_MAX + timedelta(days=1), {MailItem: "at", SentMail: "waits_until"}, only={MailItem: Q(due_at=None)}
+        )
         self._problem: str | None = None
         self._has_server = False
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 from servicekit.outbox.publishing import now
 
 from board_web.accounts.models import Invitation
+from board_web.mail import invitation_mail
 from board_web.mail.models import ApprovalMail, ConfirmationMail, MailBatch, MailItem, ResetMail, SentMail
 
 
@@ -21,6 +22,12 @@ def failure() -> str | None:
     )
     latest = first.union(*others, all=True).order_by("-due_at").first()
     return str(latest[1]) if latest else None
+
+
+def waiting_recipients() -> int:
+    """Return for how many people bulk mail is due."""
+    members = MailItem.objects.filter(is_bulk=True, due_at__lte=now()).values("subscription").distinct()
+    return members.count() + invitation_mail.waiting().count()
 
 
 def has_unconfirmed() -> bool:

@@ -29,7 +29,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import task_rows
 from board_web.accounts.models import User
-from board_web.mail import mail_html, smtp, smtp_replies
+from board_web.mail import mail_html, pacing, smtp, smtp_replies
 from board_web.mail.models import SentMail
 from board_web.mail.smtp import URL_VARIABLE
 from board_web.mail.smtp_replies import PERMANENT
@@ -40,6 +40,7 @@ from board_web.site.current import current
 __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "key_of", "message_id"]
 log = logging.getLogger(__name__)
 LINE_MAX = 998  # The longest line of a mail (RFC 5322, 2.1.1).
+REFUSALS_MAX = 3  # After this many refusals in a row, the server is taken to refuse all mail.
 TEST_SECONDS = 20.0  # How long staff wait for a test message at most.
 REPLY_SECONDS, CONFIRMATION_SECONDS = 60, 600  # For a reply, and for that to the final dot (RFC 5321, 4.5.3.2.6).
 if sys.platform == "darwin":  # Django looks up this machine's name before its first mail, which can take 35 s there.
@@ -94,7 +95,11 @@ class _Backend(EmailBackend):
 
             def getreply(self) -> Any:
                 self.sock.settimeout(backend.timeouts[backend.is_handed_over])
-                return super().getreply()
+                code, text = super().getreply()
+                if code == smtp_replies.CLOSING:  # After EHLO or AUTH, smtplib would go on, and report only the lost connection.
+                    self.close()
+                    raise smtplib.SMTPResponseException(code, text)
+                return code, text
 
         return Connection
 
@@ -184,9 +189,11 @@ def key_of(user: User, cause: str) -> str:
 
 
 class Mailer:
-    """A context manager for one SMTP connection, which the first mail opens."""
+    """A context manager for one SMTP connection, which the first mail opens. It tells `pacing` of the server's refusals."""
 
     def __init__(self) -> None:
+        self.is_throttled = False  # Whether the server has refused a mail because of its load or a sending limit.
+        self.refusals_in_a_row = 0  # Those that concern a recipient do not count.
         server = smtp.load()  # From the environment (`settings.SMTP`) or stored by staff; None if mail is off.
         self._backend = _Backend(**(settings.SMTP or server.arguments())) if server is not None else None
         self._sender = server.sender if server is not None else ""
@@ -232,6 +239,7 @@ class Mailer:
             assert self._backend.connection is not None
             self._backend.connection.ehlo_or_helo_if_needed()
         except (OSError, UnicodeError) as error:  # A host name that IDNA cannot encode raises UnicodeError.
+            self._note_refusal(error, is_at_login=True)
             cause = smtp_replies.describe(error, *credentials)
             raise task_rows.TryAgain(f"{failure_text}: {cause}", cause) from None
         try:
@@ -243,13 +251,14 @@ class Mailer:
                     sent.update(waits_until=now())
                 elif recorded:
                     sent.delete()
-            self._close()  # The server may have hung up or be in mid-transaction, so the next mail reconnects.
+            self._recover_from(error)
             if is_in_doubt:
                 log.warning("the server has not confirmed the %s for user %d, which is not sent again", what, user.id)
                 return True
             cause = smtp_replies.describe(error, *credentials)
             concerns_recipient = smtp_replies.concerns_recipient(error)
             if not (concerns_recipient and smtp_replies.is_permanent(error)):
+                self._note_refusal(error, is_at_login=False)
                 # The second argument alerts the operator. It is None for a recipient's problem, such as a full mailbox.
                 raise Deferred(f"{failure_text}: {cause}", None if concerns_recipient else cause) from None
             log.error("%s, and is dropped: %s", failure_text, cause)
@@ -259,14 +268,37 @@ class Mailer:
             log.info("sent a %s to user %d", what, user.id)
             with unit_of_work():
                 sent.update(waits_until=now(), is_confirmed=True)
+            self.refusals_in_a_row = 0
+            pacing.note_success()
             return True
         return False
+
+    def _recover_from(self, error: OSError) -> None:
+        """Close the connection unless it is known to be usable. The server may have hung up, or be in mid-transaction."""
+        connection = cast("_Backend", self._backend).connection
+        is_connected = connection is not None and connection.sock is not None
+        # After a refused recipient, smtplib has sent RSET. So a list with many dead addresses needs no login for each.
+        if not (is_connected and isinstance(error, smtplib.SMTPRecipientsRefused) and smtp_replies.concerns_recipient(error)):
+            self._close()
+
+    def _note_refusal(self, error: Exception, *, is_at_login: bool) -> None:
+        """Pause bulk mail if the next mail would fail too. More logins could get the account blocked, also for resets."""
+        if smtp_replies.concerns_recipient(error):
+            return
+        if is_at_login and not smtp_replies.is_refusal(error):  # A server that is down is not burdened by retries.
+            return
+        self.refusals_in_a_row += 1
+        if smtp_replies.is_throttling(error):
+            self.is_throttled = True
+            pacing.note_limit()
+        if is_at_login or smtp_replies.is_closing(error) or self.refusals_in_a_row >= REFUSALS_MAX:
+            pacing.pause()
 
     def _record(self, keys: list[str]) -> list[SentMail]:
         waits_until = now() + timedelta(seconds=CONFIRMATION_SECONDS)
         try:
             with unit_of_work():
-                return SentMail.objects.bulk_create(SentMail(key, waits_until) for key in keys)
+                return SentMail.objects.bulk_create(SentMail(key, waits_until, is_counted=key == keys[0]) for key in keys)
         except DatabaseError as error:  # Such as a duplicate key, because another attempt was faster.
             cast("_Backend", self._backend).abort()  # The server would take QUIT for a line of the text.
             self._close()

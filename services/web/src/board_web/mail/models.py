@@ -110,10 +110,26 @@ class SentMail(models.Model):
     key = models.CharField(max_length=64, primary_key=True)  # From `mailer.key_of`.
     waits_until = models.DateTimeField(db_index=True)  # When the wait for the server's reply ends, or has ended.
     is_confirmed = models.BooleanField(default=False)
+    # A mail has a row for each of its causes. Only the first one counts towards the daily budget.
+    is_counted = models.BooleanField(default=True, db_default=True)
 
     class Meta:
         app_label = "personal"
         db_table = "sent_mail"
+
+
+class MailPace(models.Model):
+    """What holds bulk mail back: one row, or none. `pacing` reads and writes it."""
+
+    id = models.SmallIntegerField(primary_key=True)
+    daily_budget = models.PositiveIntegerField(null=True)  # Null for no limit.
+    paused_until = models.DateTimeField(null=True)
+    refusing_since = models.DateTimeField(null=True)  # The first pause since the server last accepted a mail.
+    limited_at = models.DateTimeField(null=True)  # When mail last had to wait for the budget or for the server's own limit.
+
+    class Meta:
+        app_label = "personal"
+        db_table = "mail_pace"
 
 
 class MailServer(models.Model):

@@ -3,12 +3,13 @@
 A queued notification is a `MailItem`, identified by its `cause`: the key of the event behind it. A member's `Subscription` asks
 for mail at once or for a daily digest. Bulk mail (digests, events with many recipients) and personal mail have separate batches.
 The content is fetched with the recipient's token just before each mail, so it has only what is still unread, not deleted, and
-readable by them.
+readable by them. `pacing` decides when bulk mail has to wait.
 """
 
 import logging
 import time
-from datetime import timedelta
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from django.db.models import Case, Min, QuerySet, When
@@ -17,8 +18,9 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
 
 from board_web import task_rows
+from board_web.accounts.models import Invitation
 from board_web.clients.http import Refused
-from board_web.mail import invitation_mail, mailer
+from board_web.mail import invitation_mail, mailer, pacing
 from board_web.mail.models import Frequency, MailBatch, MailItem, SentMail, Subscription
 from board_web.notifications import service
 
@@ -33,7 +35,7 @@ MAILS_MAX, BATCH_SECONDS = 50, 10.0
 ITEMS_MAX, ENTRIES_MAX = 1000, 50
 CLAIM = timedelta(minutes=2)  # Items claimed by a task become due again after this time, in case the task has died.
 RETRY_MIN = timedelta(seconds=15)  # The shortest pause after the server has refused a mail.
-AGE_MAX = timedelta(days=3)  # Older notifications are not mailed.
+AGE_MAX = timedelta(days=3)  # Older notifications are not mailed, except bulk mail that waits for a sending limit.
 _HAS_FAILED = Case(When(failure=None, then=0), default=1)  # A sort key that puts items with a failed attempt last.
 
 
@@ -41,34 +43,66 @@ def _due() -> QuerySet[MailItem]:
     return MailItem.objects.filter(due_at__lte=now())
 
 
+def too_old() -> QuerySet[MailItem]:
+    """Return the unsent items that are to be given up. Bulk mail gets longer while a sending limit delays it."""
+    old = MailItem.objects.filter(due_at__isnull=False, at__lt=now() - AGE_MAX)
+    if pacing.was_limited_within(AGE_MAX):
+        return old.exclude(is_bulk=True, at__gte=now() - pacing.WAIT_MAX)
+    return old
+
+
 def begin_batch(*, is_bulk: bool) -> None:
-    """Enqueue a batch if such mail is due and no batch is pending. Raises IntegrityError if another process is faster."""
+    """Enqueue a batch if such mail is due and may be sent, and no batch is pending.
+
+    Raises IntegrityError if another process is faster.
+    """
     batches = MailBatch.objects.filter(is_bulk=is_bulk)
     is_due = _due().filter(is_bulk=is_bulk).exists() or (is_bulk and invitation_mail.waiting().exists())
-    if is_due and not batches.exclude(due_at=None).exists():
+    if not is_due or (is_bulk and not pacing.may_send_bulk()):
+        return
+    if not batches.exclude(due_at=None).exists():
         with unit_of_work():
             batches.filter(due_at=None).delete()  # A batch that was given up. Only one row for each `is_bulk` may exist.
             BATCHES.begin(MailBatch(is_bulk=is_bulk))
 
 
+@dataclass(frozen=True)
+class _Queued:
+    has_failed: bool
+    due_at: datetime
+    recipient: int | Invitation  # A member's id, or the invitation of somebody who is no member yet.
+
+
+def _next_recipients(*, is_bulk: bool) -> list[int | Invitation]:
+    """Return whom to mail, the longest waiting first. Refused mail comes last, so that it cannot hold up other mail."""
+    queue = []
+    for item in _due().filter(is_bulk=is_bulk).order_by(_HAS_FAILED, "due_at")[:MAILS_MAX]:
+        # A subscription's id is its user's id.
+        queue.append(_Queued(item.failure is not None, item.due_at or now(), item.subscription_id))
+    if is_bulk:
+        for invitation in invitation_mail.waiting()[:MAILS_MAX]:
+            due_at = invitation.due_at or invitation_mail.queued_at(invitation)
+            queue.append(_Queued(invitation.failure is not None, due_at, invitation))
+    queue.sort(key=lambda queued: (queued.has_failed, queued.due_at))
+    return list(dict.fromkeys(queued.recipient for queued in queue))
+
+
 def _send_batch(batch: MailBatch) -> None:
-    """Send the due mail, member by member, within one task's limits. Enqueue another batch for whatever is left."""
-    # Mail that the server has refused comes last, so that it cannot hold up other mail. A subscription's id is its user's id.
-    in_order = _due().filter(is_bulk=batch.is_bulk).order_by(_HAS_FAILED, "due_at")
+    """Send the due mail, recipient by recipient, within one task's limits. Enqueue another batch for whatever is left."""
     with mailer.Mailer() as server:
-        sending = _Sending(server, time.monotonic() + BATCH_SECONDS)
-        for user_id in dict.fromkeys(in_order.values_list("subscription_id", flat=True)[:MAILS_MAX]):
-            if not sending.is_over:
-                sending.send_due(user_id)
-        while batch.is_bulk and not sending.is_over and (invitation := invitation_mail.waiting().first()):
-            try:
-                invitation_mail.send(server, invitation)
-                sending.sent += 1
-            except mailer.Deferred as error:
-                log.warning("%s", error)
-                sending.refused += 1
-    if sending.refused and not sending.sent and (sending.is_over or _due().filter(is_bulk=batch.is_bulk).exists()):
-        # The server has probably hit a sending quota. Retrying the task with back-off keeps a long queue from hammering it.
+        sending = _Sending(server, time.monotonic() + BATCH_SECONDS, is_bulk=batch.is_bulk)
+        for recipient in _next_recipients(is_bulk=batch.is_bulk):
+            if sending.is_over:
+                break
+            if isinstance(recipient, Invitation):
+                sending.send_invitation(recipient)
+            else:
+                sending.send_due(recipient)
+    is_all_refused = sending.refused > 0 and sending.sent == 0
+    has_more = sending.is_over or _due().filter(is_bulk=batch.is_bulk).exists()
+    # Bulk mail that must wait needs no retry, because the collector begins a new batch when the wait is over.
+    if is_all_refused and has_more and not sending.must_wait:
+        # Retrying the task with back-off keeps a long queue from hammering the server.
         raise task_rows.TryAgain(f"the mail server has taken none of {sending.refused} notification mails")
     with unit_of_work():
         batch.delete()
@@ -82,13 +116,30 @@ BATCHES = task_rows.Kind("board_web.tasks.send_notification_mail", MailBatch, _s
 class _Sending:
     """Sends the mails of one task, and counts those that were sent and those that the server refused for now."""
 
-    def __init__(self, server: mailer.Mailer, ends_at: float) -> None:
-        self._server, self._ends_at = server, ends_at
+    def __init__(self, server: mailer.Mailer, ends_at: float, *, is_bulk: bool) -> None:
+        self._server = server
+        self._ends_at = ends_at
+        self._is_bulk = is_bulk
         self.sent = self.refused = 0
 
     @property
     def is_over(self) -> bool:
+        if self._server.refusals_in_a_row >= mailer.REFUSALS_MAX or self.must_wait:
+            return True
         return self.sent + self.refused >= MAILS_MAX or time.monotonic() >= self._ends_at
+
+    @property
+    def must_wait(self) -> bool:
+        return self._is_bulk and not pacing.may_send_bulk()
+
+    def send_invitation(self, invitation: Invitation) -> None:
+        try:
+            invitation_mail.send(self._server, invitation)
+        except mailer.Deferred as error:
+            log.warning("%s", error)
+            self.refused += 1
+        else:
+            self.sent += 1
 
     def send_due(self, user_id: int) -> None:
         """Send what is due for a member. Raises TryAgain if the failure would hit other members' mail too."""
@@ -98,6 +149,9 @@ class _Sending:
         is_digest = subscription.frequency == Frequency.DAILY
         with unit_of_work():  # Claim the items by postponing them, so that no other task sends them too.
             due_items = _due().filter(subscription=subscription).select_for_update()
+            bulk_causes = set(due_items.filter(is_bulk=True).values_list("cause", flat=True)[:ITEMS_MAX])
+            if bulk_causes and not pacing.may_send_bulk():
+                due_items = due_items.filter(is_bulk=False)
             in_order = due_items.order_by(_HAS_FAILED, "id")
             ordered_causes = list(in_order.values_list("cause", flat=True)[: ITEMS_MAX if is_digest else ENTRIES_MAX])
             causes = set(ordered_causes)  # Shrinks as the mails are handled.
@@ -111,7 +165,12 @@ class _Sending:
             _update_unsent(subscription, causes.difference(*(mail.causes for mail in mails)), due_at=None)
             mails.sort(key=lambda mail: min(map(ordered_causes.index, mail.causes)))
             for mail in mails:
-                self._send(subscription, mail, is_first=mail is mails[0])
+                is_held_back = mail.causes <= bulk_causes and not pacing.may_send_bulk()
+                # A member's first mail is attempted even if the task's time is up, so that every task makes progress.
+                if is_held_back or (self.is_over and mail is not mails[0]):
+                    _update_unsent(subscription, mail.causes, due_at=now())  # Leave the mail to a later batch.
+                else:
+                    self._send(subscription, mail)
                 causes -= mail.causes
         except Refused as error:  # The notification service answered 4xx. The items are due again when the claim ends.
             log.warning("the mail for user %d is tried again in %s: %s", user_id, CLAIM, error)
@@ -120,10 +179,7 @@ class _Sending:
             _update_unsent(subscription, causes, due_at=now(), failure=failure)
             raise task_rows.TryAgain(str(error)) from None
 
-    def _send(self, subscription: Subscription, mail: "Mail", *, is_first: bool) -> None:
-        if self.is_over and not is_first:  # Leave the mail to the next batch. A member's first mail is always attempted.
-            _update_unsent(subscription, mail.causes, due_at=now())
-            return
+    def _send(self, subscription: Subscription, mail: "Mail") -> None:
         try:
             self._server.send("notification mail", subscription.user, mail.message, mail.causes)
         except mailer.Deferred as error:

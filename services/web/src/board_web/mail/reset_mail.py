@@ -14,13 +14,13 @@ from django.db.models import F
 from django.utils import translation
 from django.utils.translation import gettext as _
 from servicekit.outbox import lease
-from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import deployment, task_rows
 from board_web.accounts import limits, resetting
 from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
-from board_web.mail import mailer
+from board_web.mail import mailer, pacing
 from board_web.mail.mail_html import Link
 from board_web.mail.models import ResetMail
 
@@ -91,11 +91,14 @@ def deliver(request: ResetMail) -> None:
             row.update(user_ids=[user.id for user in users], is_counted=True)
     left = [user.id for user in users]
     for user in users:
+        server = mailer.Mailer()
         try:
-            with translation.override(request.language), mailer.Mailer() as server:
+            with translation.override(request.language), server:
                 server.send("reset link", user, _message(user))
         except task_rows.TryAgain as error:
             failure = error
+            if server.is_throttled:  # Bulk mail waits beyond the next attempt, so that it cannot use up what the server frees.
+                pacing.pause(at_least=task_rows.pause_after(now() - request.created_at) + pacing.PAUSE_MIN)
         else:
             left.remove(user.id)
             with unit_of_work():

@@ -17,7 +17,7 @@ from django.utils.translation import gettext_lazy as _
 from board_web import deployment
 from board_web.accounts import limits
 from board_web.accounts.models import EMAIL_MAX, User
-from board_web.mail import mailer, smtp, smtp_replies
+from board_web.mail import mailer, pacing, smtp, smtp_replies
 from board_web.mail.mail_html import Link
 from board_web.ui.forms import ConfirmForm
 
@@ -182,6 +182,7 @@ class ServerForm(ConfirmForm):
             self.add_error(None, gettext("The sender or the address for the test cannot be written in a mail. Check both."))
         else:
             smtp.store(server)
+            pacing.resume()
             log.info("user %d has tested the mail server %s:%d, which is in use", user.id, server.host, server.port)
         return not self.errors
 

@@ -1,4 +1,4 @@
-"""Interprets SMTP errors: whether a rejection is the recipient's fault, and how to explain it to the operator.
+"""Interprets SMTP errors: whether a rejection is the recipient's fault or throttling, and how to explain it to the operator.
 
 A reply code alone does not tell. Servers also answer RCPT and DATA with 5xx if the sender has exceeded a quota, may not relay, or
 is on a block list. So a rejection counts as the recipient's only if its text or enhanced status code says so.
@@ -14,6 +14,9 @@ from django.utils.translation import gettext as _
 
 PERMANENT = 500  # Reply codes from here on are permanent (RFC 5321, 4.2.1).
 _REFUSALS = range(400, 600)
+_TEMPORARY = range(400, PERMANENT)
+CLOSING = 421  # The server takes no mail now, and hangs up. It can be the reply to any command (RFC 5321, 3.8).
+WAIT_ADVICE = "this is usually temporary, so wait before you change any setting"
 WORDS_MAX = 300  # The most characters of a server's reply that are quoted.
 # Finds an enhanced status code (RFC 3463) such as 5.1.1, and captures its subject and detail: "1.1". The sets below hold those.
 _STATUS = re.compile(r"(?<![\d.])[245]\.(\d{1,3}\.\d{1,3})(?!\.?\d)")
@@ -31,6 +34,9 @@ _NO_RECIPIENT = re.compile(  # Common wordings of "this recipient does not exist
 # A reply that matches either of these blames the sender. Postfix and Exim reject a sender at RCPT, with a bad recipient's codes.
 _ABOUT_SENDER = re.compile(r"sender|\bfrom\b.{0,3}(address|header|domain)|mail from|return.path", re.IGNORECASE)
 _ABOUT_POLICY = re.compile(r"relay|auth|log.?in|polic|spam|block|limit|quota|denied|sending|\byour\b", re.IGNORECASE)
+# Providers also report a sending limit with a permanent code, as in Gmail's "550 5.4.5 Daily user sending limit exceeded".
+_ABOUT_LIMIT = re.compile(r"quota|limit|too many|too much|throttl|\brate\b", re.IGNORECASE)
+_ABOUT_SIZE = re.compile(r"size|length|too (big|large|long)", re.IGNORECASE)  # Waiting does not help against such a limit.
 _ADDRESS = re.compile(r"""[^\s<>()@]+@[^\s<>()@,;]+""")
 
 
@@ -81,6 +87,26 @@ def concerns_recipient(error: Exception) -> bool:
     return bool(_NO_RECIPIENT.search(text))
 
 
+def is_closing(error: Exception) -> bool:
+    return _reply(error)[0] == CLOSING
+
+
+def is_throttling(error: Exception) -> bool:
+    """Whether the server takes no mail from this account for now, whoever the recipient is."""
+    if not is_refusal(error) or concerns_recipient(error):
+        return False
+    text = _wording(error)
+    if _ABOUT_LIMIT.search(text) and not _ABOUT_SIZE.search(text):
+        return True
+    if isinstance(error, smtplib.SMTPRecipientsRefused):  # Other temporary codes may be about one address, as in greylisting.
+        return is_closing(error)
+    return not is_permanent(error)
+
+
+def _is_temporary(error: Exception) -> bool:
+    return _reply(error)[0] in _TEMPORARY or is_throttling(error)
+
+
 def _censored(error: Exception, username: str, password: str) -> tuple[int, str]:
     """Return the reply in one line, without the addresses and the password that the server may repeat."""
     code, text = _reply(error)
@@ -95,6 +121,8 @@ def _censored(error: Exception, username: str, password: str) -> tuple[int, str]
 def describe(error: Exception, username: str, password: str) -> str:
     """Return one English line for the operator that quotes the server's reply, without addresses and the password."""
     code, words = _censored(error, username, password)
+    if _is_temporary(error):  # This comes first, because smtplib chooses its exception by the command, whatever the code.
+        return f"the server answered {code} {words}; {WAIT_ADVICE}"
     if isinstance(error, smtplib.SMTPAuthenticationError):
         return f"the server refused user and password ({code}): {words}"
     if isinstance(error, smtplib.SMTPSenderRefused):
@@ -111,6 +139,8 @@ def explain(error: Exception, username: str, password: str) -> str:
 
 
 def _advice(error: Exception, code: int) -> str:
+    if _is_temporary(error):
+        return _("The mail server is busy, or has reached a limit. Wait, and try the same settings again. It can take a day.")
     # RFC 4954, 6: the server wants a log-in or encryption first.
     if code in (530, 538):
         return _("The mail server wants encryption, or a user name and password. Check these settings.")
@@ -118,6 +148,10 @@ def _advice(error: Exception, code: int) -> str:
         return _("The mail server refused the address for the test. Check it, or try another one.")
     if isinstance(error, smtplib.SMTPSenderRefused) or (code in _REFUSALS and _ABOUT_SENDER.search(_reply(error)[1])):
         return _("The mail server refused the sender. Use an address that belongs to this mail account.")
+    return _advice_by_type(error, code)
+
+
+def _advice_by_type(error: Exception, code: int) -> str:
     advice_by_error = {
         smtplib.SMTPAuthenticationError: _(
             "The mail server refused the user name or the password. Many providers require an app password."

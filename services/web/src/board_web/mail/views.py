@@ -18,7 +18,8 @@ from django.views.decorators.http import require_http_methods
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.mail import smtp, subscriptions
+from board_web.mail import pacing, smtp, subscriptions
+from board_web.mail.budget_form import BudgetForm
 from board_web.mail.forms import SubscriptionForm
 from board_web.mail.models import Frequency, Subscription
 from board_web.mail.server_form import ServerForm
@@ -83,10 +84,20 @@ def unsubscribe(request: HttpRequest) -> HttpResponse:
 @for_staff
 def change(request: HttpRequest, user: User) -> HttpResponse:
     """Let staff set, test or turn off the SMTP server. The form is also a section of the page with all settings."""
+    if "daily_budget" in request.POST:
+        return _change_budget(request, user)
     form = ServerForm(request.POST if request.method == "POST" else None, user)
     if form.apply(user, request.META["REMOTE_ADDR"]):  # Sends a test message and stores the server, or turns mail off.
         return see_other(f"{request.path}?{'off' if form.turns_off else 'sent'}=1")
-    return form_page(request, "mail/mail_server.html", form)
+    return form_page(request, "mail/mail_server.html", form, server_form=form, budget_form=BudgetForm())
+
+
+def _change_budget(request: HttpRequest, user: User) -> HttpResponse:
+    form = BudgetForm(request.POST)
+    if form.is_valid():
+        pacing.set_daily_budget(form.cleaned_data["daily_budget"])
+        return see_other(f"{request.path}?budget=1#budget")
+    return form_page(request, "mail/mail_server.html", form, server_form=ServerForm(None, user), budget_form=form)
 
 
 def _key(request: HttpRequest) -> str:

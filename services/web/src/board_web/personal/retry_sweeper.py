@@ -12,8 +12,8 @@ from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web.mail.approval_mail import APPROVALS
-from board_web.mail.models import MailBatch, MailItem, ResetMail
-from board_web.mail.notification_mail import AGE_MAX, BATCHES
+from board_web.mail.models import MailBatch, ResetMail
+from board_web.mail.notification_mail import BATCHES, too_old
 from board_web.mail.reset_mail import RESET_MAILS
 from board_web.mail.subscriptions import CONFIRMATIONS
 from board_web.personal import export_files
@@ -45,10 +45,10 @@ class RetrySweeper(LeaderPeriodic):
             with unit_of_work():
                 given_up.delete()
         self._is_batch_late = MailBatch.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).exists()
-        if (too_old := MailItem.objects.filter(due_at__isnull=False, at__lt=now() - AGE_MAX)).exists():
+        if too_old().exists():
             with unit_of_work():
-                count = too_old.update(due_at=None)
-            log.error("%d notifications could not be mailed within %s, and are given up", count, AGE_MAX)
+                count = too_old().update(due_at=None)
+            log.error("%d notifications could not be mailed in time, and are given up", count)
         # Tasks reach the queue through the outbox table. While the outbox is stuck, a late task is not lost but still unsent.
         if not tasks.is_stuck(now() - OVERDUE):
             for kind in KINDS:

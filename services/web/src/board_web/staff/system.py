@@ -11,7 +11,7 @@ from django.utils.translation import ngettext
 from django.views.decorators.http import require_safe
 
 from board_web.accounts.models import Delivery, Invitation, User
-from board_web.mail import mail_status, smtp
+from board_web.mail import mail_status, pacing, smtp, smtp_replies
 from board_web.moderation import reports
 from board_web.staff import backups, health_notes, health_parts
 from board_web.staff.health_findings import Finding, State
@@ -44,6 +44,8 @@ def _mail() -> Finding:
     if problem := mail_status.failure():
         text = _("The mail server does not take the board's mail: %(problem)s") % {"problem": problem}
         advice = _("The mail is kept, and tried again. Check the mail settings, and send a test message.")
+        if problem.endswith(smtp_replies.WAIT_ADVICE):
+            advice = _("The mail is kept, and tried again. Wait, and if this happens often, set a lower daily mail budget.")
         return Finding(State.NEEDS_ATTENTION, text, advice, link=link)
     if (in_use := smtp.load()) is None and smtp.stored() is not None:  # A server is stored, but paused.
         text = _("Mail is paused: this board was restored or has a new address. Save to resume, unless it is a copy.")
@@ -56,6 +58,14 @@ def _mail() -> Finding:
     if mail_status.has_unconfirmed():
         text = _("In the last 24 hours the mail server got a mail, but did not confirm it. It has probably been delivered.")
         return Finding(State.NEEDS_ATTENTION, text, _("It is not sent again. If this happens often, tell your mail provider."))
+    return _mail_budget(link)
+
+
+def _mail_budget(link: tuple[str, str]) -> Finding:
+    if pacing.is_budget_spent() and (count := mail_status.waiting_recipients()):
+        text = _("The daily mail budget is used up. People whose mail is waiting: %(count)s.") % {"count": count}
+        advice = _("It is sent as the budget allows, and given up after 30 days. Password resets do not wait.")
+        return Finding(State.NEEDS_ATTENTION, text, advice, link=link)
     return Finding(State.WELL, _("No mail is waiting because of an error."))
 
 

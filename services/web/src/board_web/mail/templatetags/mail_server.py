@@ -4,6 +4,7 @@ from typing import Any
 
 from django import template
 
+from board_web.mail.budget_form import BudgetForm
 from board_web.mail.server_form import ServerForm
 
 register = template.Library()
@@ -11,4 +12,4 @@ register = template.Library()
 
 @register.inclusion_tag("mail/_mail_server.html", takes_context=True)
 def mail_server_form(context: template.Context) -> dict[str, Any]:
-    return {"form": ServerForm(None, context["user"])}
+    return {"form": ServerForm(None, context["user"]), "budget_form": BudgetForm()}
