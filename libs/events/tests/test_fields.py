@@ -19,6 +19,7 @@ def test_the_schema_has_every_text(event_type: str) -> None:
     schema, declared = catalog.schema(event_type, version), TEXTS[event_type]
     # Ids and times have a pattern.
     texts = {name for name, field in schema["properties"].items() if field.get("type") == "string" and "pattern" not in field}
+    texts.discard("poll_text")  # It is derived from the field `poll`.
     assert texts == set(declared.__annotations__), f"schemas/{event_type}.v{version}.json and fields.py name different texts"
     assert texts - set(schema["required"]) == declared.__optional_keys__, "declare a new text as NotRequired in fields.py"
 
