@@ -6,12 +6,15 @@
 import csv
 import re
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.caching import hot_posts
+from board_web.console import contents
+from event_histories import BEGIN, History
 
 pytestmark = pytest.mark.full
 Join = Callable[..., Any]
@@ -98,3 +101,12 @@ def test_staff_get_the_names_unless_they_are_hidden(join: Join, services: BoardS
     article["poll"]["names_shown"] = False
     assert "votes.csv" not in staff.get(page).html
     assert staff.get(f"{page}/votes.csv").status == 403
+
+
+def test_the_console_shows_everybody_a_poll_only_while_the_post_has_it() -> None:
+    created = History("1", "1").create(BEGIN, "title")
+    event = replace(created, data=created.data | {"poll_text": "Who?\nAnn\nNoor"})
+    poll = {"question": "Who?", "options": ["Ann", "Noor"]}
+    assert "Noor" in contents._public_text(event, created.data | {"poll": poll}, None)
+    for edited in (None, poll | {"options": ["Ann", "Jun"]}):
+        assert contents._public_text(event, created.data | {"poll": edited}, None) is None

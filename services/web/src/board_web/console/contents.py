@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from board_events import article as article_types
 from board_events import comment as comment_types
-from board_events.fields import COMMENT_TEXTS, POST_TEXTS
+from board_events.fields import COMMENT_TEXTS, POST_TEXTS, poll_text
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable
@@ -30,7 +30,8 @@ SHOWN_MAX = 2000  # Longer keys and values are truncated to this many characters
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
 
-_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version", "reading", "has_poll")
+_POLL = ("has_poll", "poll_text")
+_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version", "reading", *_POLL)
 _LIKES = ("article_id", "like_count", "like_version")
 _COUNTS = ("comment_count", "comment_version")
 # Type -> the fields of its data that everybody may read.
@@ -165,6 +166,8 @@ def _public_text(event: Envelope, article: Article | None, comment: Comment | No
     if event.type not in PUBLIC or article is None or text_holder is None:
         return None
     if any(event.data[name] != text_holder.get(name) for name in WRITTEN if name in event.data):
+        return None
+    if "poll_text" in event.data and event.data["poll_text"] != poll_text(article.get("poll")):
         return None
     public_event = {
         "type": event.type,
