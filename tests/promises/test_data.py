@@ -21,7 +21,7 @@ from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, moved_in, private_club, site_settings, stored
+from promises import club, kept_records, moved_in, private_club, site_settings, stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -75,6 +75,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
         services = Services.in_directory(ROOT, Path(sys.executable), tmp_path)
         if "site" in story:
             check_site(board, services, story["site"])
+        if "kept" in story:
+            kept_records.check(board, services, story["kept"])
         if "moved_in" in story:
             check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
         if "club" in story:
@@ -130,6 +132,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 check_mail(board, story, mail)
             if "site" in story:
                 check_site(board, services, story["site"])
+            if "kept" in story:
+                kept_records.check(board, services, story["kept"])
             if "moved_in" in story:
                 check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
             if "club" in story:

@@ -3,6 +3,7 @@
 import subprocess
 
 import pytest
+from board_cli.installation import tinykraft
 from release import exported
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard
 
@@ -39,6 +40,7 @@ def test_import_repairs_the_texts_of_1_0_0_and_keeps_what_members_did(tmp_path):
         return board.made("comment", "GET", "comments", by=1, article_id=post["id"])["items"]
 
     with board.reserved_ports, exported(RELEASE) as (_, python):
+        python.with_name("tinykraft").symlink_to(tinykraft())  # The copy has no programs of its own.
 
         def run_release(command, *words):
             program = [python, "-m", "board_cli", command, "--data", board.layout.data, *words]

@@ -25,7 +25,7 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, moved_in, private_club, site_settings, stored
+from promises import club, kept_records, moved_in, private_club, site_settings, stored
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
@@ -114,6 +114,11 @@ def has_polls(services: Services) -> bool:
     return (services.checkout / "services/article/src/article/polls.py").exists()
 
 
+def has_export(services: Services) -> bool:
+    """The export came with format 15, like everything in `kept_records`."""
+    return (services.checkout / "cli/src/board_cli/commands/export.py").exists()
+
+
 def keep_mail_waiting(services: Services, story: Json) -> None:
     if has_mail_task(services):
         services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
@@ -142,6 +147,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
         if has_polls(services):
             story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
+        if has_export(services):
+            story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -175,6 +182,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                         story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
                     if has_polls(services):
                         story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
+                    if has_export(services):
+                        story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
