@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import NamedTuple
 
-from board_events.fields import poll_text
 from rich.progress import Progress
 
 from board_cli.clients.api import Board, Json, Refused
@@ -36,7 +35,7 @@ def compare_search(board: Board, origins: SourceData, differences: Differences, 
     words: dict[str, str] = {}
     for name, board_id, item in _readable(board, origins, progress):
         text = f"{item.get('title', '')}\n{item['content']}"
-        poll_digest = _digest(poll_text(item["poll"])) if item.get("poll") else ""
+        poll_digest = _poll_digest(item.get("poll"))
         expected[name] = Entry(board_id, item["writer_id"], item["created_at"], _digest(text), poll_digest)
         # The text's last plain word is searched for. Lines with a Markdown link are skipped, as a link's target is not visible.
         if plain := _WORD.findall("\n".join(line for line in text.split("\n") if "](" not in line)):
@@ -53,6 +52,12 @@ def compare_search(board: Board, origins: SourceData, differences: Differences, 
 
 def _digest(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
+
+
+def _poll_digest(poll: Json | None) -> str:
+    if poll is None:
+        return ""
+    return _digest("\n".join([poll["question"], *poll["options"]]))
 
 
 def _name(entry: Json) -> str:
