@@ -165,3 +165,14 @@ def test_a_failed_checkpoint_does_not_fail_the_statement(path: Path, cursor) -> 
         writer.execute("BEGIN IMMEDIATE")
         cursor.execute("BEGIN")  # This is how a backup takes its snapshot.
         assert cursor.execute("SELECT count(*) FROM big").fetchall() == [(1,)]
+
+
+def test_a_connection_can_write_while_it_iterates_over_rows(path: Path, cursor) -> None:
+    """A commit by another connection would outdate the iteration's snapshot, and SQLite would refuse the write."""
+    cursor.execute("INSERT INTO post VALUES (1), (2), (3), (4), (5)")
+    with cursor.db.cursor() as posts:
+        for _ in posts.execute("SELECT * FROM post"):
+            cursor.execute("INSERT INTO big VALUES (zeroblob(500000))")
+    cursor.execute(POST)
+    assert cursor.execute("SELECT count(*) FROM big").fetchall() == [(5,)]
+    assert checkpoints.wal_of(path).stat().st_size == checkpoints.WAL_BYTES

@@ -17,6 +17,11 @@ log = logging.getLogger(__name__)
 PAUSE_SECONDS = 1.0
 
 
+def _define_probe(database: sqlite3.Connection) -> None:
+    """Define an unused SQL function. SQLite refuses to redefine one while a statement is active, which Python cannot ask."""
+    database.create_function("servicekit_probe", 0, lambda: None)
+
+
 class DatabaseWrapper(base.DatabaseWrapper):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -26,6 +31,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def get_new_connection(self, conn_params: dict[str, Any]) -> sqlite3.Connection:
         database: sqlite3.Connection = super().get_new_connection(conn_params)
         checkpoints.turn_off_automatic(database)
+        _define_probe(database)
         self._path = Path(conn_params["database"])
         self._wal = checkpoints.wal_of(self._path)
         return database
@@ -33,7 +39,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _checkpoint_before_write(self, execute: Callable[..., Any], sql: str, *arguments: Any) -> Any:
         """Wrap each statement. A write begins with BEGIN, or is a single statement outside a transaction."""
         may_begin_write = not self.connection.in_transaction and not sql.startswith("SELECT")
-        if may_begin_write and self._is_checkpoint_due():
+        if may_begin_write and self._is_checkpoint_due() and not self._is_iterating():
             self._checkpoint()
         return execute(sql, *arguments)
 
@@ -44,6 +50,17 @@ class DatabaseWrapper(base.DatabaseWrapper):
             return self._wal.stat().st_size > checkpoints.WAL_BYTES
         except OSError:  # The database is in memory, or in another journal mode.
             return False
+
+    def _is_iterating(self) -> bool:
+        """Whether a query still has unread rows, as in a loop over `QuerySet.iterator()`.
+
+        The checkpoint's commit would outdate that query's snapshot, and SQLite would then refuse this connection's writes.
+        """
+        try:
+            _define_probe(self.connection)
+        except sqlite3.OperationalError:
+            return True
+        return False
 
     def _checkpoint(self) -> None:
         try:
