@@ -5,7 +5,7 @@ from importlib import import_module
 from typing import Any
 
 import pytest
-from article import poll_backfill, polls, services, writers
+from article import poll_backfill, polls, services, writers, writers_api
 from article.models import AnonymizedVotes, Article, Vote
 from article.republishing import Articles
 from at_once import at_once
@@ -212,6 +212,13 @@ def test_anonymized_votes_protect_the_options_are_republished_and_leave_with_the
 def test_the_released_argument_of_polls_removes_votes() -> None:
     vote(path_of_new(), VOTER, 0)
     assert writers.likes_remove(writer_id=VOTER, by=Caller(VOTER, "voter"), reason="", of_polls=True) == (1, 0)
+    assert not Vote.objects.exists()
+
+
+def test_the_released_attribute_of_polls_removes_votes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(writers_api.LikesView, "of_polls", True)
+    vote(path_of_new(), VOTER, 0)
+    assert client_of(VOTER).delete(f"/v1/writers/{VOTER}/likes").json() == {"removed": 1, "remaining": 0}
     assert not Vote.objects.exists()
 
 
