@@ -220,6 +220,10 @@ def test_a_status_or_a_remark_unticks_a_person() -> None:
         ("Active", "yes", ""),
         ("State", "Ohio", "Suspended"),
         ("Notes", "former treasurer at 3 Old Road", "left in 2024"),
+        ("Notes", "left-handed", "has left"),
+        ("Notes", "away in May", "passed away"),
+        ("Member?", "yes", "no"),
+        ("구분", "정회원", "가입신청"),
         ("회원 상태", "활동 중", "승인대기"),
         ("등급", "정회원", "탈퇴회원"),
         ("탈퇴 여부", "X", "O"),
@@ -241,6 +245,19 @@ def test_a_title_unticks_the_people_below_it() -> None:
     assert doubts_of("Max,m@x.org", name="unsubscribed_export.csv") == {"Max": "Listed under “unsubscribed_export”"}
     doubts = doubts_of("Name\nGil Old\nMax (resigned)\nAnn", name="old list.csv")
     assert [name for name, doubt in doubts.items() if doubt] == ["Max (resigned)"]
+
+
+def test_a_title_may_have_a_remark_beside_it() -> None:
+    doubts = doubts_of("Name,Email\nAnn,a@x.org\nFormer members,as of 2024\nMax,m@x.org")
+    assert doubts == {"Ann": "", "Max": "Listed under “Former members”"}
+    assert doubts_of("Grade,Name,Email\nbanned,Max,\ngold,Ann,a@x.org")["Ann"] == ""
+
+
+def test_an_emergency_contact_beside_a_member_is_no_second_member() -> None:
+    table = "Name,Email,Name,Email\nAnn,a@x.org,Eve,e@x.org"
+    for above in ("Member,,Emergency contact,", ",,보호자,"):
+        assert doubts_of(f"{above}\n{table}") == {"Ann": "The address may be somebody else’s"}
+    assert doubts_of(f"Parents’ choir\n{table}") == {"Ann": "", "Eve": ""}
 
 
 def test_the_export_of_a_board_is_read_back() -> None:

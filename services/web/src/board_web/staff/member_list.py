@@ -66,8 +66,8 @@ def rows_of(sheet: Sheet, choices: dict[int, Choice], file_name: str = "") -> It
     for table in sheet.layout.tables:
         columns = choices.get(table.number, Choice()).applied_to(detect(table))
         for line in table.lines:
-            section_title = exclusions.title_after(line, section_title)
             row = _person(sheet.place(line.number), line, columns)
+            section_title = exclusions.title_after(line, section_title, is_person=not row.problem)
             row.doubt = _doubt(line, columns, sheet_title or section_title)
             yield row
 

@@ -52,6 +52,7 @@ _EXCLUDED = re.compile(
     r"""
     \b(
         banned | blocked | suspended | expelled | rejected | denied | declined | (ban | black | block) [ ]? list(ed)?
+        | barred | kicked [ ] out | passed [ ] away | (has | have) [ ] (left | quit)
         | pending | awaiting | applicants? | wait(ing)? [ ]? list(ed)?
         | (un | not [ ]?) (confirmed | approved | subscribed | active | renewed)
         | resigned | lapsed | expired | cancell?ed | withdrawn | terminated | removed | deleted | deceased | died | leavers
@@ -67,6 +68,7 @@ _EXCLUDED = re.compile(
     | \b (활동 | 자격 | 이용 | 영구 | 승인 | 가입)? (정지 | 대기 | 제명 | 거절 | 보류 | 만료)
       (중 | 자 | 됨 | 회원 | 여부)? (명단)? \b
     | \b (전 | 구 | 비 | 옛 | 이전 | 과거) [ ]? 회원  # Former member.
+    | ^가입 [ ]? 신청 (중 | 자)? $  # Has applied.
     """,
     re.VERBOSE,
 )
@@ -77,6 +79,7 @@ class _Meaning(Enum):
 
     STATUS = auto()
     IS_CURRENT = auto()
+    IS_MEMBER = auto()  # Such a column may also have names or grades, so only a plain no counts.
     HAS_LEFT = auto()
 
 
@@ -89,6 +92,8 @@ def _meaning_of(heading: str) -> _Meaning | None:
         return _Meaning.IS_CURRENT
     if _HAS_LEFT_HEADING.fullmatch(key) or excludes(heading):
         return _Meaning.HAS_LEFT
+    if key in ("member", "ismember", "membership"):
+        return _Meaning.IS_MEMBER
     return None
 
 
@@ -103,10 +108,14 @@ def excludes(text: str) -> bool:
     return any(_EXCLUDED.search(_words(part)) for part in (text, *remarks))
 
 
-def title_after(line: Line, title: str) -> str:
+def title_after(line: Line, title: str, *, is_person: bool) -> str:
     """Return the excluding title, such as "Former members", that applies below this line. `title` applies above it."""
-    if len(line.cells) > 1 or "@" in line.text:
+    if "@" in line.text:
         return title
+    if len(line.cells) > 1:  # A title may have a remark beside it, such as a date.
+        first_cell = line.cells[min(line.cells)]
+        is_title = not is_person and excludes(first_cell.partition("(")[0])
+        return first_cell if is_title else title
     text = line.text.partition("(")[0]  # "Bob Hill (resigned)" is about one person.
     if excludes(text):
         return line.text
@@ -135,6 +144,8 @@ def _has_other_status(heading: str, text: str) -> bool:
     meaning = _meaning_of(heading)
     if meaning is _Meaning.IS_CURRENT or (text and meaning is _Meaning.STATUS):
         return not _is_current(text)
+    if meaning is _Meaning.IS_MEMBER:
+        return _words(text) in ("no", "n", "false")
     return False
 
 

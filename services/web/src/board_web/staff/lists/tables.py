@@ -72,9 +72,21 @@ def find(rows: dict[int, list[str]], *, is_only_sheet: bool) -> Layout:
             layout.tables.append(Table(line.number, line.cells))
         else:
             table.lines.append(replace(line, heading=table.heading))
+    by_number = {line.number: line for line in lines}
     for table in layout.tables:
-        table.lines = _split_side_by_side(table) if table.heading else _split_recipients(table)
+        if not table.heading:
+            table.lines = _split_recipients(table)
+        elif not _has_columns_of_others(table, above=by_number.get(table.number - 1)):
+            table.lines = _split_side_by_side(table)
     return layout
+
+
+def _has_columns_of_others(table: Table, above: Line | None) -> bool:
+    """Return whether the row above the headings says, for example, that a second `Name, Email` is the emergency contact."""
+    if above is None:
+        return False
+    is_title = list(above.cells) == [min(table.heading)]
+    return not is_title and headings.is_about_somebody_else(above.text)
 
 
 def _lines(rows: dict[int, list[str]]) -> list[Line]:
