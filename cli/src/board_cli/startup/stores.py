@@ -5,6 +5,7 @@ It also checks whether the stores still agree after that recovery.
 
 import base64
 import tempfile
+import time
 import uuid
 
 from board_cli.deployment.layout import BROKERS, Layout
@@ -16,6 +17,7 @@ from board_cli.services import SERVICES, Service
 from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
 
 MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
+LOG_CHECK_SECONDS = 30  # The board is down meanwhile, and its workers make the same check once they run.
 ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
 
 
@@ -56,11 +58,24 @@ def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = 
 
 
 def log_problem(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> str | None:
-    """Return how the service's database and the Kafka log disagree, with the remedy, or None. The brokers must be running."""
+    """Return how the service's database and the Kafka log disagree, with the remedy, or None. The brokers must be running.
+
+    Raises CliError if the check has no result, as when Kafka is slow.
+    """
+    deadline = time.monotonic() + LOG_CHECK_SECONDS
+
+    def check_in_time() -> None:
+        check()
+        if time.monotonic() > deadline:
+            raise CliError(f"it took more than {LOG_CHECK_SECONDS} s")
+
     try:
-        _manage(layout, service, check, fork, "republish", "--check")
+        _manage(layout, service, check_in_time, fork, "republish", "--check")
     except CliError as error:
-        return str(error).rpartition("CommandError: ")[2]  # Without that prefix, this is the whole message.
+        _, prefix, message = str(error).rpartition("CommandError: ")  # Without that prefix, this is the whole message.
+        if not prefix or message.startswith("the log cannot be read"):
+            raise CliError(message) from error
+        return message
     return None
 
 

@@ -172,7 +172,12 @@ class Supervisor:
     def _check_log(self) -> None:
         check = self._during("checking the log")
         for service in republishing.publishers():
-            if problem := stores.log_problem(self.layout, service, check, self._forks.fork):
+            try:
+                problem = stores.log_problem(self.layout, service, check, self._forks.fork)
+            except CliError as error:  # The other services would wait as long.
+                self.say(republishing.with_program(f"skipping the check of the log, which `board status` also makes: {error}"))
+                return
+            if problem:
                 self.log_warnings.append(f"{service.name}: {republishing.with_program(problem)}")
 
     def _during(self, what: str) -> Check:
