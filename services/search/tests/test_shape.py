@@ -81,12 +81,15 @@ def test_a_newer_shape_is_left_alone(index: Index, monkeypatch: pytest.MonkeyPat
     assert index.found("서울") == [article.article_id]
 
 
-def test_a_small_index_of_shape_1_is_migrated_without_the_log(index: Index) -> None:
+@pytest.mark.parametrize(("shape", "migration"), [(1, "0002_reindex"), (2, "0003_poll_text")])
+def test_a_small_index_of_an_older_shape_is_migrated_without_the_log(index: Index, shape: int, migration: str) -> None:
     migrate_again()
+    if shape == 2:
+        run("ALTER TABLE live_position ADD COLUMN shape integer NOT NULL DEFAULT 2")
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
     # Post 5, with the title "정기 모임" (regular meeting). Shape 2 also finds it without the space, and "hiking" by "hike".
     run("INSERT INTO live_entry VALUES (5, 0, 1, FALSE, 4096, 1, 1, '2026-01-01T00:00:00.000Z', '정기 모임', 'hiking')")
-    import_module("search.migrations.0002_reindex").reindex(None, None)
+    import_module(f"search.migrations.{migration}").reindex(None, None)
     index.indexing.store.adopt()
     assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == 3 else 0)
     index.write("another")
