@@ -10,9 +10,11 @@ import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from django.db.utils import ConnectionHandler
+from pytest_django.fixtures import _set_suffix_to_test_databases
 from servicekit.db.sqlite import base, checkpoints
 from servicekit.runtime import environment
 from servicekit.upkeep.erasing import sqlite as erasing
@@ -176,3 +178,12 @@ def test_a_connection_can_write_while_it_iterates_over_rows(path: Path, cursor) 
     cursor.execute(POST)
     assert cursor.execute("SELECT count(*) FROM big").fetchall() == [(5,)]
     assert checkpoints.wal_of(path).stat().st_size == checkpoints.WAL_BYTES
+
+
+def test_parallel_tests_of_a_project_keep_their_database_in_memory(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DATABASE_URL", f"sqlite:///{path}")
+    databases = {"default": environment.database()}
+    with monkeypatch.context() as patch:
+        patch.setattr("django.conf.settings", SimpleNamespace(DATABASES=databases))
+        _set_suffix_to_test_databases("gw0")  # pytest-django does this in each worker of pytest-xdist.
+    assert databases["default"]["TEST"]["NAME"] == ":memory:"

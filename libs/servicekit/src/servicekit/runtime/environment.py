@@ -193,6 +193,8 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
     return {
         "ENGINE": "servicekit.db.sqlite",
         "NAME": path,
+        # This is the default, but in parallel runs pytest-django assumes it only for Django's own backend.
+        "TEST": {"NAME": ":memory:"},
         "CONN_MAX_AGE": CONNECTION_AGE_SECONDS,
         "OPTIONS": {
             # Take the write lock at once: a transaction that reads first and writes later would fail instead of waiting.
