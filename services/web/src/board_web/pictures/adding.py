@@ -67,6 +67,13 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
         return _store(attachment, {attachment.address.path: File(upload.file, "attachment")})
 
 
+def find_stored(owner: User, upload: "UploadedFile[Any]", name: str, key: str) -> Picture | None:
+    """Return the picture or attachment that this upload has become before, with the same idempotency `key`."""
+    if file_names.extension_of(name) in FILE_MEDIA_TYPES:
+        key = f"{key}/{file_names.clean(name)}"
+    return Picture.objects.filter(id=_id_for(owner, upload, key)).first()
+
+
 @contextmanager
 def _within_limits(owner: User) -> Iterator[None]:
     """Check the rate limit and the quota before the block, and turn a failure of the storage into NotTaken."""
