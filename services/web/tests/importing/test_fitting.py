@@ -50,6 +50,12 @@ def test_an_empty_line_at_the_start_of_a_quotation_shows_no_mark() -> None:
     assert "&gt;" not in html and html.count("<blockquote>") == 2
 
 
+@pytest.mark.parametrize("text", ["> Ann <\n> ann> wrote:", "> See\n> <\n> link>", "> Who?\n\nMe.\n>"])
+def test_a_wrapped_bracket_or_an_empty_last_line_shows_no_mark(text: str) -> None:
+    html = render(mark_quoted_mail(markdown_of(text)))
+    assert "<p>&gt;" not in html and "\n&gt;" not in html
+
+
 def test_a_mail_is_marked_beyond_the_part_that_is_searched(monkeypatch: pytest.MonkeyPatch) -> None:
     text = f"Booked.\n\n{HEADER}\n" + "\nWho books?" * 20
     expected = mark_quoted_mail(text)

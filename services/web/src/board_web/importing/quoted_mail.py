@@ -11,6 +11,7 @@ from board_web.importing.markdown_lines import QUOTED, Line, lines_of
 SEARCHED_MAX = 200_000  # Headers are looked for in this many characters. The rest belongs to the last mail that was found.
 HEADER_LINES_MAX = 20
 DEPTH_MAX = 8  # Still older mails are not nested any further, because each level makes all of their lines longer.
+_INVISIBLE = 2 * "\N{WORD JOINER}"  # A single character between > and < would make an emoticon.
 
 # The names of header fields, in lower case.
 _FROM = {
@@ -62,7 +63,8 @@ def mark_quoted_mail(markdown: str) -> str:
     starts = _starts_of_mails(words)
     if starts and not _is_only_history(lines, words, starts[0]):
         starts = []
-    _unquote_leading_blank_lines(lines)
+    whole_lines = lines[:-1] if len(markdown) > SEARCHED_MAX else lines
+    _avoid_visible_marks(whole_lines)
     marked = []
     marks = ""
     for number, line in enumerate(lines):
@@ -73,13 +75,15 @@ def mark_quoted_mail(markdown: str) -> str:
     return "\n".join(marked) + rest
 
 
-def _unquote_leading_blank_lines(lines: list[Line]) -> None:
-    """Mail programs often begin a quotation with an empty line. On the page, its `>` would show as text."""
+def _avoid_visible_marks(lines: list[Line]) -> None:
+    """The page shows `>` as text in a quotation's empty first line, in the decoration "> title <", and in the emoticon "> <"."""
     depth_above = 0
-    for line in lines[:-1]:  # The last line may continue beyond SEARCHED_MAX.
+    for line in lines:
         if line.is_blank and line.depth > depth_above:
             line.depth = depth_above
             line.text = QUOTED * depth_above
+        elif line.depth and not line.is_code and line.text.endswith(" <"):  # Gmail wraps there, before an address or a URL.
+            line.text = line.text.removesuffix("<") + f"{_INVISIBLE}<"
         depth_above = line.depth
 
 
