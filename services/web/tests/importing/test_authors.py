@@ -116,11 +116,11 @@ def test_each_pair_of_address_and_name_is_an_author() -> None:
         ("Gil Old", ""),
         (f"Gil Old {ADDRESS}", "g@example.org"),
     ]
-    assert authors.find(name="Gil Old", address=ADDRESS) is None and not authors.is_known(ADDRESS)
+    assert authors.find(name="Gil Old", address=ADDRESS) is None and not authors.address_keys()
     created = [author_named(*sender) for sender in senders]
     assert [author.name for author in created] == ["Gil Old", "Hal New", "se…", "Gil Old", "Gil Old"]
     assert len(set(created)) == len(senders) and [author_named(*sender) for sender in senders] == created
-    assert authors.is_known(ADDRESS.upper()) and not authors.is_known("")
+    assert digest(ADDRESS) in authors.address_keys() and digest("") not in authors.address_keys()
 
 
 @pytest.mark.parametrize(("claimant", "is_reused"), [(None, True), ("gil", True), ("Hal New", False)])
@@ -128,8 +128,19 @@ def test_an_author_of_1_0_0_is_reused_unless_somebody_else_has_claimed_it(claima
     old = author_named("Gil Old")
     member_id = confirmed_member(claimant).id if claimant else None
     Author.objects.update(key=digest(ADDRESS), address_key="", is_importing=False, member_id=member_id)
-    assert authors.is_known(ADDRESS) and author_named("Hal New") != old
+    assert digest(ADDRESS) in authors.address_keys() and author_named("Hal New") != old
     assert (author_named("Gil Old") == old) == is_reused
+
+
+@pytest.mark.parametrize(("claimant", "is_kept"), [("hiker7", True), ("Gil Old", True), ("Hal New", False)])
+def test_a_repair_leaves_members_their_own_texts_after_a_change_of_address(claimant: str, is_kept: bool) -> None:
+    author_named("Gil Old")
+    member = confirmed_member(claimant)
+    Author.objects.update(key=digest(ADDRESS), address_key="", is_importing=False, member_id=member.id)
+    User.objects.update(email="new@example.org")
+    repaired_ids = [author_named(name).pk for name in ("Gil Old", "Old, Gil")]
+    claims.finish_import()
+    assert {author.member_id for author in Author.objects.filter(pk__in=repaired_ids)} == {member.id if is_kept else None}
 
 
 def test_a_waiting_account_claims_when_it_is_approved(services: BoardServices) -> None:
@@ -290,5 +301,5 @@ def test_an_erased_author_is_not_imported_again(join: Join, services: BoardServi
     assert Author.objects.exists()
     assert "The author is erased" in staff.get(staff.post(page, reason="asked for it", password=PASSWORD).location).text
     assert author_named("Gil Old") is None and not Author.objects.exists() and staff.get(page).status == 404
-    assert authors.is_erased(name="Gil Old", address=ADDRESS) and authors.is_known(ADDRESS)
+    assert authors.is_erased(name="Gil Old", address=ADDRESS) and digest(ADDRESS) in authors.address_keys()
     assert author_named("Hal New").pk != author.pk  # With that id, the eraser would remove Hal's texts.

@@ -6,14 +6,18 @@ import zipfile
 from dataclasses import asdict, replace
 
 import pytest
-from board_web.importing.models import Author, Entry
+from board_web.accounts.models import User
+from board_web.importing import converting, spool
+from board_web.importing.message import Message
+from board_web.importing.models import Author, Entry, digest
 from board_web.pictures.models import Picture
 from board_web.ui import people
 from django.core.files.storage import default_storage
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from PIL import Image
+from servicekit.outbox.publishing import now
 from servicekit.upkeep.importing import StoredText
 
 
@@ -123,6 +127,49 @@ def test_unknown_parent_is_named_and_joins_no_thread(board):
     assert board.report.count("its parent '0' is unknown, so it becomes a post") == 2
 
 
+def test_forum_posts_with_an_ambiguous_prefix_stay_posts(board):
+    board.run(line(id=1, title="Ref: dues", text="May") + line(id=2, title="Ref: dues", text="June"))
+    assert board.tree() == {"May": {}, "June": {}}
+
+
+@pytest.mark.parametrize("character", ["=00", "+2AA-"], ids=["NUL", "surrogate"])
+def test_names_lose_characters_that_cannot_be_stored(board, character):
+    headers = f'=?utf-7?q?=22{character}k=22=40example.org?=\nContent-Type: text/plain; name="=?utf-7?q?a.pdf{character}?="'
+    board.run(mail(1, "Hike", "map", sender=headers))
+    assert board.tree() == {f"[a.pdf]({Picture.objects.get().address.path})": {}}
+    assert Author.objects.get().name.isprintable()
+
+
+def test_huge_text_is_converted_in_part_and_attached_whole(board, monkeypatch):
+    monkeypatch.setattr(converting, "TEXT_MAX", 5000)
+    text = "> and so on\n" * 500 + "Booked."
+    board.run(line(id=1) + line(id=2, parent=1, text=text))
+    assert "only the first 5,000 characters" in board.text("and so on").content
+    assert stored_bytes("message.txt").decode() == text
+
+
+def test_words_that_resemble_addresses_cost_no_queries(board, django_assert_max_num_queries):
+    with django_assert_max_num_queries(50):
+        board.convert(line(id=1, text=" ".join(f"line {number} of main.py" for number in range(100))), "--dry-run")
+
+
+def test_converter_takes_more_messages_after_it_has_begun(board):
+    posts = io.StringIO()
+    converter = converting.Converter("1", posts, io.StringIO(), print)
+    for text in ("May", "June"):
+        converter.add("here", Message(text, [], now(), "Kim", "", "Hike", text, [], []))
+        converter.convert()
+    converter.spool.close()
+    assert [json.loads(record)["content"] for record in posts.getvalue().splitlines()] == ["May", "June"]
+    assert converter.waiting == 0
+
+
+def test_full_disk_is_named_with_its_remedy(board, monkeypatch):
+    monkeypatch.setattr(spool, "_SCHEMA", f"{spool._SCHEMA} PRAGMA max_page_count = 1;")
+    with pytest.raises(CommandError, match=r"disk is full.* room .*same command"):
+        board.convert(line(id=1, text="word " * 5000))
+
+
 def test_footer_is_dropped_and_counted(board):
     footer = "____\nWalk mailing list\nwalk@example.org\nhttps://example.org/listinfo/walk"
     assert board.run(mail(1, "Hike", f"At nine.\n{footer}")) == {"count": 1, "posts": 1, "footers": 1}
@@ -188,6 +235,23 @@ def test_dry_run_gives_the_same_report_and_writes_nothing(board, settings):
     assert not Author.objects.exists() and not settings.MEDIA_ROOT.exists() and not board.records("article", "comment")
     assert totals == {"count": 3, "posts": 2, "comments": 1, "incomplete": 2, "unreadable": 1}
     assert (board.run(archive), board.report) == (totals, report)
+
+
+def test_dry_run_of_a_repair_counts_no_stored_file_twice(board, settings):
+    settings.PICTURE_QUOTA_MB = 1
+    (board.work / "map.pdf").write_bytes(b"a" * 600_000)
+    archive = line(id=1, files=["map.pdf"])
+    board.run_as_first_version(archive)
+    assert board.convert(archive, "--dry-run") == {"count": 1, "checked": 1}
+
+
+def test_repair_names_a_text_that_leaves_a_members_account(board):
+    board.run_as_first_version(mail(1, "Hike", "question", sender="Gil Old <club@example.org>"))
+    User.objects.create(id=7, name="Hal New", folded_name="hal new", created_at=now())
+    Author.objects.update(key=digest("club@example.org"), address_key="", member_id=7)
+    board.change("question", writer_id=7)
+    board.convert(mail(1, "Hike", "question", sender="Gil Old <club@example.org>"), "--dry-run")
+    assert "the member Hal New has it, but it was sent as Gil Old" in board.report
 
 
 @pytest.mark.parametrize("has_id", [True, False])

@@ -75,10 +75,10 @@ def is_erased(*, name: str, address: str, address_key: str = "") -> bool:
     return ErasedAuthor.objects.filter(key=Identity.of_sender(name, address, address_key).key).exists()
 
 
-def is_known(address: str) -> bool:
-    """Return whether this is the address of an author, even of an erased one."""
-    address_key = digest(address.lower())
-    return sharing(address_key).exists() or ErasedAuthor.objects.filter(address_key=address_key).exists()
+def address_keys() -> set[str]:
+    """Return the digests of all authors' addresses, even those of erased ones."""
+    present = {Identity.of_author(author).address_key for author in Author.objects.iterator()}
+    return present | set(ErasedAuthor.objects.values_list("address_key", flat=True))
 
 
 def sharing(address_key: str) -> QuerySet[Author]:
@@ -97,7 +97,8 @@ def _has_doubtful_claim(author: Author) -> bool:
 def _shown_name(name: str, address: str) -> str:
     masked = without_addresses(name, lambda found: found == address or " at " in name)
     shown = " ".join(masked.replace("…@…", "").split())
-    return shown[:NAME_MAX] or f"{address[:2]}{names.NAMELESS_END}"
+    first_letters = "".join(filter(str.isprintable, address[:2]))
+    return shown[:NAME_MAX] or f"{first_letters}{names.NAMELESS_END}"
 
 
 def _create(identity: Identity, time: datetime) -> Author:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from django.core.files.storage import default_storage
 from django.db import IntegrityError
-from django.db.models import F, QuerySet
+from django.db.models import F, Q, QuerySet
 from servicekit.outbox.idling import wake_after_commit
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
@@ -32,9 +32,13 @@ INTERVAL_SECONDS = 2.0
 
 def claim(user: User, **_: object) -> None:
     """Give the user the texts of their own names under their confirmed address. A waiting account gets nothing."""
+    _claim_own_names(user, digest(user.email.lower()))
+
+
+def _claim_own_names(user: User, address_key: str) -> None:
     if user.is_waiting:
         return
-    of_address = authors.sharing(digest(user.email.lower()))
+    of_address = authors.sharing(address_key)
     own_names = names.own_names(user.name, set(of_address.values_list("name", flat=True)))
     for author in of_address.filter(name__in=own_names):
         assign(author, user)
@@ -65,9 +69,18 @@ def finish_import() -> None:
     Picture.objects.filter(owner__author__isnull=False, seen_at=None).update(seen_at=now())
     Author.objects.filter(is_importing=True).update(is_importing=False)
     Author.objects.exclude(member_id=None).update(due_at=now())
+    _renew_old_claims()
     for subscription in _confirmed():
         claim(subscription.user)
     wake_after_commit()
+
+
+def _renew_old_claims() -> None:
+    """A repair splits an author of release 1.0.0 by name. Its member keeps their own names, even with a new address."""
+    old_authors = Author.objects.filter(Q(address_key="") | Q(address_key=F("key")))
+    for member in User.objects.filter(id__in=old_authors.values("member_id")):
+        for author in old_authors.filter(member_id=member.id):
+            _claim_own_names(member, author.key)
 
 
 def _confirmed() -> QuerySet[Subscription]:

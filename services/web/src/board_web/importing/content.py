@@ -12,6 +12,7 @@ from django.utils.translation import gettext as _
 
 from board_web import picture_sizes
 from board_web.importing import fitting
+from board_web.importing.addresses import CONTROLS
 from board_web.importing.files import FileStore, zipped
 from board_web.importing.message import File, Message, markdown_of
 from board_web.markup.picture_addresses import Address
@@ -24,7 +25,7 @@ LINK_LENGTH_MIN = 40  # The shortest link to a file has about this many characte
 # A link or picture whose destination is one of the message's files, or a link reference definition of such a file.
 _FILE_LINK = re.compile(
     r"""
-    (?: (?P<mark> !? ) \[ (?P<label> (?: \\. | [^\[\]\\] ){0,1000}+ ) )?
+    (?: (?P<mark> !? ) (?<!\\) \[ (?P<label> (?: \\. | [^\[\]\\] ){0,1000}+ ) )?
     (?P<opening> \] [(:] \s{0,9}+ ) attachment: (?P<position> \d{1,9} ) \b (?P<closing> \)? )
     """,
     re.VERBOSE,
@@ -87,6 +88,7 @@ class ContentBuilder:
             self._store_file(MORE_FILES_NAME, zipped([(name, _read(data)) for name, data in others]))
 
     def _public_name(self, name: str) -> str:
+        name = CONTROLS.sub("", name)  # The services refuse a text with a NUL or a lone surrogate.
         _stem, dot, extension = name.rpartition(".")
         suffix = dot + extension if dot else ""
         return self._hide_addresses(name).removesuffix(suffix) + suffix  # The extension may look like the end of an address.

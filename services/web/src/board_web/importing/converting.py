@@ -7,7 +7,6 @@ threads, and commits their entries, so that a repeated import gives them the sam
 import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 from typing import IO, Any
@@ -16,7 +15,8 @@ from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.importing import StoredText
 
-from board_web.importing import addresses, authors, readers, subjects
+from board_web.accounts.models import User
+from board_web.importing import addresses, authors, names, readers, subjects
 from board_web.importing.content import ContentBuilder
 from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
@@ -27,10 +27,10 @@ from board_web.importing.repairing import AWAITS_REPAIR, Repairs
 from board_web.importing.report import Report
 from board_web.importing.spool import Placement, Spool, Spooled
 from board_web.importing.threads import Threader
-from board_web.pictures import adding
 
 BATCH = 25  # Entries in one transaction, for which the pages' writes wait.
 PLACEHOLDER = "…"  # The services refuse an empty title or comment.
+TEXT_MAX = 1_000_000  # Characters of one message that are converted. That takes about 15 bytes of memory for each.
 Record = dict[str, Any]
 
 
@@ -68,10 +68,12 @@ class Converter:
         self._repairs = Repairs(self.spool, board_id, repair_files.stored_texts if repair_files else None)
         self._threader = Threader(board_id, self.spool, self._repairs, self.report, self._hide_addresses)
         self._footers = Footers()
-        self._is_known_author = lru_cache(10_000)(authors.is_known)
+        self._earlier_address_keys = authors.address_keys()
+        self._checked_claims: set[tuple[int, authors.Identity]] = set()
         self._checked_readers = {""}
-        self._dry_run_files: dict[tuple[str, str], DryRunFiles] = {}
+        self._dry_run_files: dict[authors.Identity, DryRunFiles] = {}
         self._placements: Iterator[Placement] | None = None
+        self._converted_count = 0
         for entry in Entry.objects.order_by("id").iterator():
             self.spool.save_entry(entry)
 
@@ -96,6 +98,7 @@ class Converter:
         else:
             self.spool.add(spooled, needs_placing=True)
             self.waiting += 1
+            self._placements = None  # Any earlier plan lacks this message.
 
     def _identify(self, place: str, message: Message) -> Spooled:
         """A message is known by its id and time. If another one has the same, their words tell them apart."""
@@ -111,14 +114,14 @@ class Converter:
         """Sort the messages into threads, commit their entries, and return their places, with parents before replies."""
         self._threader.place_all()
         self.waiting = 0
-        placements = self.spool.placements()
+        placements = self.spool.placements(start=self._converted_count)
         while batch := list(islice(placements, BATCH)):
             self.waiting += len(batch)
             if not self._is_dry_run:
                 with unit_of_work():
                     for placement in batch:
                         placement.entry.save()
-        return self.spool.placements()
+        return self.spool.placements(start=self._converted_count)
 
     def convert(self, message_id: str | None = None, depth: int = 0) -> None:
         """Write the next message's record, or with an `Entry.reference` all records up to that one. `depth` has no effect."""
@@ -126,6 +129,7 @@ class Converter:
             self._placements = self._plan()
         for placement in self._placements:
             self.waiting -= 1
+            self._converted_count += 1
             self._convert(placement)
             if message_id in (None, placement.entry.reference):
                 return
@@ -134,6 +138,9 @@ class Converter:
         spooled = self.spool.message(placement.entry.key)
         assert spooled is not None
         message = spooled.message
+        stored = self.spool.stored(placement.entry.text_id)
+        if stored is not None:
+            self._report_doubtful_claim(stored, spooled)
         if self._is_dry_run:
             self._texts(placement, spooled, self._dry_run_files_of(message))
             self._count(placement.entry)
@@ -145,17 +152,28 @@ class Converter:
             self.report.leave_out(spooled, "staff have erased its author")
             return
         record = {"id": str(placement.entry.text_id), "writer_id": str(author.pk), "created_at": message.time.isoformat()}
-        stored = self.spool.stored(placement.entry.text_id)
         if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
             record["writer_id"] = str(stored.writer_id)
         self._write(placement, record | self._texts(placement, spooled, AuthorFiles(author)))
         self._count(placement.entry)
 
+    def _report_doubtful_claim(self, stored: StoredText, spooled: Spooled) -> None:
+        """Warn, once for each member and sender, if a repair may take texts out of a member's account."""
+        message = spooled.message
+        sender = authors.Identity.of_sender(message.name, message.address, message.address_key)
+        if (stored.writer_id, sender) in self._checked_claims:
+            return
+        self._checked_claims.add((stored.writer_id, sender))
+        member = User.objects.filter(id=stored.writer_id).first()
+        if member is not None and not names.agree(member.name, sender.name):
+            doubt = f"the member {member.name} has it, but it was sent as {sender.name}"
+            self.report.note(spooled, f"{doubt}; after the import, check at /mod/authors who has the texts of that name")
+
     def _dry_run_files_of(self, message: Message) -> DryRunFiles:
-        sender = (message.name, message.address)
+        sender = authors.Identity.of_sender(message.name, message.address, message.address_key)
         if sender not in self._dry_run_files:
             author = authors.find(name=message.name, address=message.address, address_key=message.address_key)
-            self._dry_run_files[sender] = DryRunFiles(adding.used_bytes(author.user) if author else 0)
+            self._dry_run_files[sender] = DryRunFiles(author)
         return self._dry_run_files[sender]
 
     def _texts(self, placement: Placement, spooled: Spooled, store: FileStore) -> Record:
@@ -169,6 +187,8 @@ class Converter:
             markdown = mark_quoted_mail(self._without_footers(markdown))
 
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
+        if len(message.text) > TEXT_MAX:
+            builder.losses.append(f"only the first {TEXT_MAX:,} characters were converted")
         if not message.is_verbatim and addresses.breaks_a_link(markdown, self._is_author):
             builder.losses.append("a link may not work, because an e-mail address was removed from it")
         content = builder.build(hide_addresses(markdown), self.spool.files(spooled.key), heading)
@@ -233,11 +253,12 @@ class Converter:
         return without_addresses(text, self._is_author)
 
     def _is_author(self, address: str) -> bool:
-        return self.spool.has_address(address) or self._is_known_author(address)
+        return self.spool.has_address(address) or digest(address.lower()) in self._earlier_address_keys
 
 
 def _as_markdown(message: Message) -> str:
-    return message.text if message.is_markdown else markdown_of(message.text)
+    text = message.text[:TEXT_MAX]
+    return text if message.is_markdown else markdown_of(text)
 
 
 def _fingerprint(spooled: Spooled) -> str:

@@ -6,7 +6,7 @@ import os
 import zipfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Protocol
 
 from django.core.files.uploadedfile import TemporaryUploadedFile
@@ -18,6 +18,8 @@ from board_web.pictures import adding, converting, file_names
 from board_web.pictures.attaching import upload_add
 from board_web.pictures.models import COUNTED_BYTES_MIN
 from board_web.pictures.refusals import NotTaken
+
+IDEMPOTENCY_KEY = "import"
 
 
 class FileStore(Protocol):
@@ -34,7 +36,7 @@ class AuthorFiles:
     def add(self, name: str, data: bytes) -> Address:
         try:
             with _upload(data) as upload:
-                picture = upload_add(self.author.user, upload, key="import", name=name)
+                picture = upload_add(self.author.user, upload, key=IDEMPOTENCY_KEY, name=name)
                 if picture.owner_id not in (self.author.pk, self.author.member_id):
                     # The earlier copy went to the wrong member, and a file is served only for its owner's texts.
                     picture = upload_add(self.author.user, upload, key=f"import after {picture.owner_id}", name=name)
@@ -45,20 +47,27 @@ class AuthorFiles:
         return picture.address
 
 
-@dataclass
 class DryRunFiles:
     """Checks an author's files, and counts them against the quota, but stores nothing."""
 
-    used_bytes: int
-    _counted_ids: set[str] = field(default_factory=set)
+    def __init__(self, author: Author | None) -> None:
+        """`author` is None for one whom this import would create."""
+        self._author = author
+        self._used_bytes = adding.used_bytes(author.user) if author else 0
+        self._counted_ids: set[str] = set()
 
     def add(self, name: str, data: bytes) -> Address:
+        if self._author is not None:
+            with _upload(data) as upload:
+                stored = adding.find_stored(self._author.user, upload, name, IDEMPOTENCY_KEY)
+            if stored is not None:
+                return stored.address
         file_id = hashlib.sha256(data).hexdigest()[:ID_LENGTH]
         extension = file_names.extension_of(name)
         if len(data) > picture_sizes.BYTES_MAX:
             raise NotTaken("too_large")
         if extension in FILE_MEDIA_TYPES:
-            self._count(file_id, len(data))
+            self._count(f"{file_id}/{name}", len(data))  # Under another name, an attachment is stored again.
             return Address(file_id, NO_SIZE, extension)
         with _upload(data) as upload:
             assert upload.file is not None
@@ -69,10 +78,10 @@ class DryRunFiles:
     def _count(self, file_id: str, size: int) -> None:
         if file_id in self._counted_ids:
             return
-        needed_bytes = self.used_bytes + max(size, COUNTED_BYTES_MIN)
+        needed_bytes = self._used_bytes + max(size, COUNTED_BYTES_MIN)
         if needed_bytes > adding.quota_bytes():
             raise NotTaken("over_quota")
-        self.used_bytes = needed_bytes
+        self._used_bytes = needed_bytes
         self._counted_ids.add(file_id)
 
 

@@ -26,7 +26,7 @@ class Message:
     problems: list[str]  # Remarks for the command's report.
     is_markdown: bool = False
     losses: list[str] = field(default_factory=list)  # What is missing from the text. Both the post and the report say it.
-    is_mail: bool = True  # Only mails are threaded by their subjects, and have footers.
+    is_mail: bool = True  # Only mails have footers, and are threaded by subjects that lack a clear `Re:`.
     is_verbatim: bool = False  # The title and the text stay exactly as they are, with any addresses in them.
     readers: str = ""  # Who could read it on the board that exported it.
     address_key: str = ""  # The digest of the address, from a board that knew no more of this author.

@@ -106,8 +106,8 @@ class Spool:
     def add_placement(self, placement: Placement) -> None:
         self._run("INSERT INTO placement VALUES (?)", pickle.dumps(placement))
 
-    def placements(self) -> Iterator[Placement]:
-        return self._objects("SELECT data FROM placement ORDER BY rowid")
+    def placements(self, start: int) -> Iterator[Placement]:
+        return self._objects("SELECT data FROM placement ORDER BY rowid LIMIT -1 OFFSET ?", start)
 
     # The working copy of the entries.
 

@@ -27,11 +27,15 @@ _PREFIX = re.compile(
 class Subject:
     bare: str  # The subject without any prefix.
     labels: tuple[str, ...] = ()  # The tags and the ambiguous prefixes, in their order.
-    is_reply: bool = False
+    is_reply: bool = False  # It has a prefix that can mean nothing else.
 
     @property
     def tags(self) -> list[str]:
         return [label for label in self.labels if label.startswith("[")]
+
+    @property
+    def has_ambiguous_prefix(self) -> bool:
+        return len(self.labels) > len(self.tags)
 
 
 def parse(subject: str) -> Subject:
@@ -40,9 +44,9 @@ def parse(subject: str) -> Subject:
     is_reply = False
     position = 0
     while prefix := _PREFIX.match(rest, position):
-        if not prefix["tag"]:
+        if prefix["reply"]:
             is_reply = True
-        if not prefix["reply"]:
+        else:
             labels.append(prefix[0].strip())
         position = prefix.end()
     return Subject(rest[position:].strip(), tuple(dict.fromkeys(labels)), is_reply)

@@ -138,8 +138,8 @@ class Threader:
 
     def _thread_by_subject(self, spooled: Spooled, subject: Subject) -> _Thread | None:
         message = spooled.message
-        has_lost_parent = message.is_mail and bool(message.references)
-        if not subject.bare or not (subject.is_reply or has_lost_parent):
+        may_be_reply = message.is_mail and (bool(message.references) or subject.has_ambiguous_prefix)
+        if not subject.bare or not (subject.is_reply or may_be_reply):
             return None
         first_id = first_imported_id(message.time - SAME_TOPIC)
         for entry in self._spool.entries_with_topic(self._topic(subject.bare), first_id, first_imported_id(message.time)):

@@ -1,13 +1,14 @@
 """`manage.py import_archive`: web's two steps of `./board import`. It prints its progress and then its totals as JSON lines."""
 
 import json
+import sqlite3
 from contextlib import ExitStack
 from dataclasses import asdict
 from itertools import chain
 from pathlib import Path
 from typing import IO, Any
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils import translation
 from servicekit.management.progress import ProgressLines
 from servicekit.outbox.publishing import unit_of_work
@@ -43,14 +44,22 @@ class Command(BaseCommand):
         if not dry_run:
             with unit_of_work():
                 Entry.objects.filter(state="sending").update(state="interrupted")
-        show = ProgressLines(self.stdout, is_wanted=True)
-        with ExitStack() as stack:
-            converter = _open_converter(stack, work, board_id, is_dry_run=dry_run)
-            count, unreadable = _read(files, converter, show)
-            while converter.waiting:
-                converter.convert()
-                show(2 * count - converter.waiting, 2 * count)
-        self.stdout.write(json.dumps({"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}))
+        try:
+            totals = _convert(work, board_id, files, ProgressLines(self.stdout, is_wanted=True), is_dry_run=dry_run)
+        except (sqlite3.OperationalError, OSError) as error:
+            remedy = f"check that the archives can be read, and that there is room in {work} and for uploads"
+            raise CommandError(f"the import has stopped: {error}; {remedy}; the same command continues it") from error
+        self.stdout.write(json.dumps(totals))
+
+
+def _convert(work: Path, board_id: str, files: list[Path], show: ProgressLines, *, is_dry_run: bool) -> dict[str, int]:
+    with ExitStack() as stack:
+        converter = _open_converter(stack, work, board_id, is_dry_run=is_dry_run)
+        count, unreadable = _read(files, converter, show)
+        while converter.waiting:
+            converter.convert()
+            show(2 * count - converter.waiting, 2 * count)
+    return {"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}
 
 
 def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: bool) -> Converter:
