@@ -238,6 +238,7 @@ def shown_html(message: Message) -> str:
         ("<p class=MsoNormal>a<o:p></o:p><p class=MsoNormal>b<p class=MsoNormal>&nbsp;<p>c", "<p>a<br>b</p><p>c</p>"),
         ("<p>Bring:</p><ul><li>tents<li>ropes</ul>", "<p>Bring:</p><ul><li>tents</li><li>ropes</li></ul>"),
         ("<ol start=3><li>a</li><ul><li>b</ul><li>c</ol>", '<ol start="3"><li>a<ul><li>b</li></ul></li><li>c</li></ol>'),
+        ("<ol reversed><li>a<li>b</ol>", '<ol start="2"><li>a</li><li value="1">b</li></ol>'),
         ("<ol type=a><li>bus</ol>", "<ul><li>a. bus</li></ul>"),
         ("on <s>Saturday </s>Sunday", "<p>on <s>Saturday</s> Sunday</p>"),
         ("<div style='text-decoration: line-through'><p>a<b>b</b><p>c</div>", "<p><s>ab</s></p><p><s>c</s></p>"),
@@ -299,6 +300,7 @@ def test_what_only_one_alternative_says_is_kept(plain: str, rich: str, text: str
     [
         pytest.param("text/html", b"<div>" * 2000 + b"kept", "nested so deeply", id="deep"),
         pytest.param("text/html", b"kept" + b"<wbr>" * 20_001, "only the first", id="long"),
+        ("text/html", b"kept<svg><text>hut</text></svg>", "a drawing"),
         ("multipart/mixed; boundary=A", b"--A\n\nkept", "damaged"),
     ],
 )

@@ -40,20 +40,8 @@ _TAGS = {
     *("table", "tbody", "tr", "td", "th", *_LIKE_DIV, *_EMBEDDED, *_LIKE_SPAN),
 }
 _ATTRIBUTES = {
-    "style",
-    "class",
-    "id",
-    "href",
-    "src",
-    "data",
-    "alt",
-    "width",
-    "start",
-    "value",
-    "type",
-    "role",
-    "colspan",
-    "rowspan",
+    *("style", "class", "id", "role", "href", "src", "data", "alt", "width"),
+    *("start", "value", "type", "reversed", "colspan", "rowspan"),
 }
 _SCHEMES = nh3.ALLOWED_URL_SCHEMES | {"cid", "file", "git", "sftp", "smb", "skype", "zoommtg"}
 _cleaner = nh3.Cleaner(
@@ -75,6 +63,8 @@ def convert(html: str, file_numbers: Mapping[str, int]) -> Text:
     beginning = _within_limits(html)
     if len(beginning) < len(html):
         text.losses.append(f"only the first {len(beginning):,} characters of its HTML were read")
+    if re.search(r"<(?:svg|math)\b", beginning, re.IGNORECASE):
+        text.losses.append("a drawing or a formula in its HTML is left out")
     repaired = _cleaner.clean(CONTROLS.sub("", beginning))
     repaired = CONTROLS.sub("", repaired)  # Entities such as &#1; have become characters, which would be taken for our marks.
     document = BeautifulSoup(f"<div>{repaired}</div>", "html.parser")
@@ -290,11 +280,13 @@ def _web_url(element: Tag, attribute: str) -> str:
 
 def _number_items(ordered_list: Tag) -> None:
     """Set the attribute `marker` of each item. Markdown has no lettered lists, so letters follow a bullet."""
-    number = html_tables.number(ordered_list, "start", 1)
-    for item in ordered_list.find_all("li", recursive=False):
+    items = ordered_list.find_all("li", recursive=False)
+    is_reversed = ordered_list.has_attr("reversed")
+    number = html_tables.number(ordered_list, "start", len(items) if is_reversed else 1)
+    for item in items:
         number = html_tables.number(item, "value", number)
         if ordered_list.get("type") in ("a", "A") and 1 <= number <= len(ascii_lowercase):
             item["marker"] = f"- {ascii_lowercase[number - 1]}."
         else:
             item["marker"] = f"{number}."
-        number += 1
+        number += -1 if is_reversed else 1
