@@ -459,7 +459,8 @@ services:
           psql --quiet --set ON_ERROR_STOP=1 --set name=$$name --set password="$$(cut -d: -f5 $$file)" <<'SQL'
             SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
             ALTER ROLE :"name" LOGIN PASSWORD :'password';
-            SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+            SELECT format('CREATE DATABASE %I ENCODING UTF8 TEMPLATE template0', :'name')
+              WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
             ALTER DATABASE :"name" OWNER TO :"name";
             \connect :name
             SELECT format('ALTER TABLE %I OWNER TO %I', tablename, :'name') FROM pg_tables

@@ -123,6 +123,11 @@ def test_a_poll_can_have_any_text(board: RunningBoard) -> None:
     assert poll.items() <= board.made("article", "GET", f"articles/{post['id']}/poll").items()
 
 
+def test_the_limit_of_a_comment_counts_characters_and_not_bytes(board: RunningBoard) -> None:
+    longest = "가" * 4096
+    assert board.made("comment", "POST", "comments", {"article_id": board.post()["id"], "content": longest})["content"] == longest
+
+
 def test_an_example_reaches_the_brokers(project: Project) -> None:
     assert project.run("run", "--rm", "--no-TTY", "example", "write_greetings.py").count(" offset ") == 6
 

@@ -10,7 +10,8 @@ for variable in "${!PASSWORD_OF_@}"; do
     \getenv password PASSWORD
     SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
     ALTER ROLE :"name" LOGIN PASSWORD :'password';
-    SELECT format('CREATE DATABASE %1$I OWNER %1$I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+    SELECT format('CREATE DATABASE %1$I OWNER %1$I ENCODING UTF8 TEMPLATE template0', :'name')
+      WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
     REVOKE ALL ON DATABASE :"name" FROM PUBLIC;
 SQL
 done

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from django.db import IntegrityError
+from django.db import DataError, IntegrityError
 from rest_framework.exceptions import ValidationError
 
 BATCH = 100  # Other writers wait for a batch's transaction.
@@ -27,18 +27,25 @@ class ImportCommand(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if path := options.get("file"):
-            count = 0
-            with path.open("rb") as file:
-                while lines := list(islice(file, BATCH)):
-                    count += type(self).take(map(json.loads, lines))
-                    self.stdout.write(json.dumps({"done": file.tell(), "total": path.stat().st_size, "count": count}))
-                    self.stdout.flush()
+            try:
+                self._take_file(path)
+            except DataError as error:  # The lengths are validated in characters, but a database in SQL_ASCII counts bytes.
+                remedy = "if the database's encoding is not UTF8, restore a backup into new databases, and import again"
+                raise CommandError(f"not all {self.noun} were imported: {str(error).strip()}; {remedy}") from error
             return
         try:
             count = type(self).take(json.loads(line) for line in sys.stdin if line.strip())
         except (ValueError, ValidationError, IntegrityError) as error:
             raise CommandError(f"nothing was imported: {error}") from error
         self.stdout.write(f"imported {count} {self.noun}")
+
+    def _take_file(self, path: Path) -> None:
+        count = 0
+        with path.open("rb") as file:
+            while lines := list(islice(file, BATCH)):
+                count += type(self).take(map(json.loads, lines))
+                self.stdout.write(json.dumps({"done": file.tell(), "total": path.stat().st_size, "count": count}))
+                self.stdout.flush()
 
 
 @dataclass(frozen=True)
