@@ -113,6 +113,6 @@ def _report(summary: dict[str, Any], path: Path | None, terminal: Terminal) -> N
 
 def _import_command(path: Path | None) -> str:
     if containers.is_inside():
-        return containers.piped_command("import --board NAME - < FILE")
+        return containers.piped_command("import --from NAME --board NAME - < FILE")
     file = shlex.quote(str(path)) if path else "FILE"
-    return f"{PROGRAM} import --data NEW --board NAME {file}"
+    return f"{PROGRAM} import --data NEW --from NAME --board NAME {file}"
