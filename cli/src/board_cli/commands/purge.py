@@ -73,7 +73,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     try:
         purge_lock = lock.take(record.lock_file)
     except lock.Held:
-        raise CliError("another purge is running, or the nightly backup; wait until it has ended") from None
+        raise CliError("another purge is running, or a backup; wait until it has ended") from None
     try:
         history = record.history()
         # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.

@@ -94,7 +94,7 @@ class Record:
     def finding(self) -> tuple[str, bool]:
         """Return a line for `status`, and whether it reports a fault. The line is empty if nothing is recorded."""
         is_running, history, due_at = self.is_running(), self.history(), self.due_at()
-        if is_running and history.failures:  # Otherwise the nightly backup has the lock.
+        if is_running and history.failures:  # Otherwise a backup has the lock.
             # The running attempt counts as one of the failures.
             earlier_failure = f"; an earlier attempt has failed: {history.problem}" if history.failures > 1 else ""
             return f"purge: running since {_local_time(history.tried_at)}{earlier_failure}", bool(earlier_failure)
