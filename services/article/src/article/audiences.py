@@ -7,6 +7,7 @@ fork) the revision and whether anything is private, which makes those services r
 
 import secrets
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from board_rules.reading import mode
 from board_rules.reading.announcements import announce, announce_closing
@@ -16,10 +17,12 @@ from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from servicekit.db.plain_sql import places, rows
 from servicekit.outbox.publishing import unit_of_work
-from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound, Unavailable
 
 from article.models import SITE_ID, Article, Site
+
+if TYPE_CHECKING:  # A purge uses this module, and does without the 8 MB that the libraries for tokens and OpenAPI take.
+    from servicekit.rest.identity import Caller
 
 
 def is_site_fixed() -> bool:
@@ -53,13 +56,13 @@ def of_articles(article_ids: Collection[int]) -> dict[int, str]:
     return {article_id: current_policy.audience_of_board(board_id) for article_id, board_id in article_boards}
 
 
-def require_readable(article: Article, reader: Caller) -> None:
+def require_readable(article: Article, reader: "Caller") -> None:
     """Raise NotFound, as for an article that does not exist, if its board is closed to the reader."""
     if not scope(audience_of(reader)).may_read_board(article.board_id):
         raise NotFound(f"article not found: {article.id}")
 
 
-def site_set(reading: str, *, by: Caller) -> None:
+def site_set(reading: str, *, by: "Caller") -> None:
     """Set who may read the site. Raises PermissionDenied unless the caller is staff, and FieldConflict if it is fixed."""
     if not by.is_staff:
         raise PermissionDenied("only staff may change who reads the site")
