@@ -56,8 +56,6 @@ INSTALLED_APPS = [
     "servicekit.ids",
     "servicekit.outbox",
 ]
-# The apps' `ready` methods only connect signals and checks, which a backup does not need. Their imports take 13 MB.
-DUMP_SKIPS_READY = True
 MIDDLEWARE = [
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",

@@ -3,6 +3,8 @@
 from django.apps import AppConfig
 from django.db.models.signals import post_migrate, post_save
 
+from board_web.receivers import connect_lazily
+
 
 class AccountsConfig(AppConfig):
     name = "board_web.accounts"
@@ -12,7 +14,7 @@ class AccountsConfig(AppConfig):
     worker_components = ("board_web.accounts.expiry.make_sweeper", "board_web.accounts.revoking.make_announcer")
 
     def ready(self) -> None:
-        from board_web.accounts import admission, set_up  # noqa: PLC0415 - it needs the models
-
-        post_migrate.connect(admission.take_variable, sender=self)  # Applies BOARD_SIGN_UP, which sets who may sign up.
-        post_save.connect(set_up.end_if_staff, sender=self.get_model("User"))  # Ends the link that creates the first staff.
+        # This applies BOARD_SIGN_UP, which sets who may sign up.
+        connect_lazily(post_migrate, "board_web.accounts.admission.take_variable", sender=self)
+        # This ends the link that creates the first staff.
+        connect_lazily(post_save, "board_web.accounts.set_up.end_if_staff", sender=self.get_model("User"))

@@ -13,13 +13,13 @@ from board_rules.decisions import log
 from board_rules.decisions.models import REASON_MAX, Decision
 from django.core.exceptions import PermissionDenied
 from django.db.models import Q
-from django.dispatch import Signal
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
 from board_web.accounts import events, selectors
 from board_web.accounts.models import FirstStaff, Invitation, SecondFactor, User
 from board_web.accounts.revoking import revoke_tokens
+from board_web.accounts.signals import applied, approved
 
 __all__ = [
     "REASON_MAX",
@@ -35,8 +35,6 @@ __all__ = [
     "suspend",
     "unsuspend",
 ]
-# Both signals carry `user`. `applied` follows a sign-up that needs approval. `approved` is sent in the approval's transaction.
-applied, approved = Signal(), Signal()
 
 
 class LastStaff(FieldConflict):

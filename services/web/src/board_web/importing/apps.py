@@ -2,7 +2,8 @@
 
 from django.apps import AppConfig
 
-from board_web.accounts.signals import address_confirmed
+from board_web.accounts.signals import address_confirmed, approved
+from board_web.receivers import connect_lazily
 
 
 class ImportingConfig(AppConfig):
@@ -11,8 +12,5 @@ class ImportingConfig(AppConfig):
     after_purge = ("board_web.importing.erasing.erase_unused",)
 
     def ready(self) -> None:
-        from board_web.accounts import standing  # noqa: PLC0415 - it needs the models
-        from board_web.importing import claims  # noqa: PLC0415
-
-        address_confirmed.connect(claims.claim)
-        standing.approved.connect(claims.claim_on_approval)
+        connect_lazily(address_confirmed, "board_web.importing.claims.claim")
+        connect_lazily(approved, "board_web.importing.claims.claim_on_approval")

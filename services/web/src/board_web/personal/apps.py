@@ -4,6 +4,9 @@ from django.apps import AppConfig
 from django.db.models.signals import post_save
 from servicekit.outbox.idling import wake_after_commit
 
+from board_web.accounts.signals import applied, approved
+from board_web.receivers import connect_lazily
+
 
 class PersonalConfig(AppConfig):
     name = "board_web.personal"
@@ -20,10 +23,7 @@ class PersonalConfig(AppConfig):
     after_restore = ("board_web.mail.subscriptions.skip_restored_mail",)  # Called after a backup is restored.
 
     def ready(self) -> None:
-        from board_web.accounts import standing  # noqa: PLC0415 - it needs the models
-        from board_web.mail import approval_mail  # noqa: PLC0415
-
-        standing.applied.connect(approval_mail.note_language)
-        standing.approved.connect(approval_mail.begin)
+        connect_lazily(applied, "board_web.mail.approval_mail.note_language")
+        connect_lazily(approved, "board_web.mail.approval_mail.begin")
         for model in ("accounts.Departure", "personal.MailServer"):
             post_save.connect(wake_after_commit, sender=model)

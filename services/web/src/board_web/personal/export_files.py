@@ -20,7 +20,6 @@ from servicekit.upkeep.erasing.batches import written_before
 from board_web import task_rows
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import export
 from board_web.personal.models import Export
 from board_web.uploads.operations import hidden, listed
 from board_web.visits.recording import visits
@@ -66,6 +65,8 @@ def _unexpired() -> QuerySet[Export]:
 
 def prepare(wanted: Export) -> None:
     """The task's work: write and store the file. Raises task_rows.TryAgain if a retry may succeed."""
+    from board_web.personal import export  # noqa: PLC0415 - a purge needs only `erase`, and this import takes 2 MB
+
     name = f"{DIRECTORY}/{wanted.task_id.hex}.json"
     failure_text = f"the data of user {wanted.user_id} was not exported"
     try:

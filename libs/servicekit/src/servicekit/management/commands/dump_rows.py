@@ -19,8 +19,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import django
-from django.apps import AppConfig, apps
-from django.conf import settings
+from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
 from django.utils.module_loading import import_string
@@ -41,7 +40,8 @@ class Command(BaseCommand):
         try:
             order = self._enter_snapshot()
             if not apps.ready:
-                _load_apps()
+                import_rest_framework_without_extras()
+                django.setup()
             if order == "required":
                 snapshot_orders.answer(json.dumps(_required_files()))
                 order = snapshot_orders.next_order()
@@ -70,18 +70,6 @@ def _holding() -> Iterator[None]:
         if "locked" not in str(error) and getattr(error.__cause__, "sqlstate", "") != "55P03":  # lock_not_available
             raise
         raise snapshot_orders.Busy from error
-
-
-def _load_apps() -> None:
-    """Load the models. With the setting DUMP_SKIPS_READY, leave out the apps' `ready` methods, and so all that those import."""
-    import_rest_framework_without_extras()
-    if not getattr(settings, "DUMP_SKIPS_READY", False):
-        django.setup()
-        return
-    configs = [AppConfig.create(name) for name in settings.INSTALLED_APPS]
-    for config in configs:
-        config.ready = lambda: None  # type: ignore[method-assign]
-    apps.populate(configs)
 
 
 def _required_files() -> list[str]:
