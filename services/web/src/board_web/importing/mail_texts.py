@@ -69,7 +69,8 @@ def _completed(chosen: Text, other: Text, missing_words: list[str]) -> Text:
     urls = _missing_links(_URL.findall(other.content), chosen)
     completed = joined([chosen, Text("\n".join(urls))])
     if missing_words:
-        loss = f"it was sent as both plain text and HTML, and only the other form has these words: {' '.join(missing_words)[:200]}"
+        excerpt = " ".join(missing_words)[:200]
+        loss = f"it was sent as both plain text and HTML, and only the other form has these words: {excerpt}"
         return replace(completed, losses=[*completed.losses, loss])
     return completed
 
