@@ -45,6 +45,7 @@ class Readers:
         self.sent = 0
         self.read: list[int] = []
         self._uncommitted: dict[tuple[str, int], int] = {}
+        self._settings: dict[str, dict[str, Any]] = {}
 
     def start(self, name: str, settings: dict[str, Any], subscription: str | None = None) -> Consumer:
         def assigned(consumer: Consumer, partitions: list[TopicPartition]) -> None:
@@ -66,10 +67,16 @@ class Readers:
 
         common = {"group.id": self.group, "auto.offset.reset": "earliest", "enable.auto.commit": False, "fetch.wait.max.ms": 50}
         consumer = self.consumers[name] = Consumer(self.servers | common | settings)
+        self._settings[name] = settings
         consumer.subscribe([subscription or self.topic], on_assign=assigned, on_revoke=revoked)
         return consumer
 
     def stop(self, name: str) -> None:
+        if self._settings[name] == CLASSIC["cooperative"]:
+            # `close` can deadlock while a rebalance callback is pending (librdkafka's issues 4041 and 4884). A cooperative
+            # consumer gets one even if its partitions stay the same, which `settle` cannot see.
+            self.consumers[name].unsubscribe()
+            self.poll_until(lambda: name not in self.owners.values(), f"{name} to give up its partitions")
         self.consumers.pop(name).close()
 
     def send(self) -> None:
