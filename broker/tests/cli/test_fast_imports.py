@@ -12,8 +12,7 @@ from tinykraft.cli.fast_imports import fast_imports
 
 SLOW_MODULES = {"http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
 # Each tinykraft module costs about half a millisecond. Measure the start before you raise this.
-# Windows has two more, for its streams and its event loop.
-OWN_MODULES_MAX = 310 if sys.platform == "win32" else 308
+OWN_MODULES_MAX = 306
 # Without `fast_imports` there are about a hundred garbage collections on Python 3.11.
 COLLECTIONS_MAX = 40
 # Runs a broker. After it has stopped, prints the number of collections and the names of all imported modules.
@@ -56,5 +55,7 @@ def test_a_plain_start_imports_nothing_slow_and_rarely_collects(tmp_path: Path) 
         collections, *modules = broker.stdout.read().split()
     assert first_line.startswith("ready ")
     assert SLOW_MODULES.intersection(modules) == set()
-    assert sum(name.startswith("tinykraft") for name in modules) <= OWN_MODULES_MAX
+    assert sum(name.startswith("tinykraft") for name in modules) <= OWN_MODULES_MAX + 3 * (
+        sys.platform == "win32"
+    )  # Streams, loop, sockets.
     assert int(collections) <= COLLECTIONS_MAX

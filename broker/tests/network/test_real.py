@@ -187,6 +187,7 @@ def test_invalid_host_name_returns_an_os_error(host: str) -> None:
 
 def test_a_port_in_use_is_noticed_where_bind_allows_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft_wire.client.port_check.BIND_DETECTS_OVERLAP", False)
+    monkeypatch.setattr("tinykraft.network.real.NEEDS_PORT_CHECK", True)
     with socket.create_server(("127.0.0.1", 0)) as other, closing(new_loop()) as loop:
         # As on Windows and macOS, `bind` succeeds beside the other server.
         bind = socket.socket.bind

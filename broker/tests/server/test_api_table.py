@@ -285,10 +285,8 @@ IO_MODULES_AT_START = {
     "tinykraft.storage.system_calls",
     "tinykraft.storage.worker",
     "tinykraft.client",
-    "tinykraft_wire.client.connecting",
     "tinykraft_wire.client.exchange",
     "tinykraft_wire.client.frames",
-    "tinykraft_wire.client.port_check",
     "tinykraft_wire.client.properties",
     "tinykraft_wire.client.retriable",
 }

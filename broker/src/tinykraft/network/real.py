@@ -9,8 +9,6 @@ import sys
 import threading
 from collections.abc import Callable
 
-from tinykraft_wire.client.port_check import check_unused
-
 from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory, SentFile
 
@@ -29,6 +27,8 @@ CONNECT_SECONDS = 5.0
 # The sendfile(2) of other systems reports partial sends and closed connections differently. There the bytes are copied.
 USES_SENDFILE = sys.platform == "linux"
 COPY_BYTES = 128 * 1024
+# On Linux, `bind` itself refuses a port that another program serves on all addresses.
+NEEDS_PORT_CHECK = sys.platform != "linux"
 
 
 def reuse_address(sock: socket.socket) -> None:
@@ -43,7 +43,10 @@ class RealListener:
         self._socket = socket.socket(family, socket.SOCK_STREAM)
         reuse_address(self._socket)
         try:
-            check_unused(family, host, port)
+            if NEEDS_PORT_CHECK and port != 0:
+                from tinykraft_wire.client.port_check import check_unused  # noqa: PLC0415 - imports slow down a start
+
+                check_unused(family, host, port)
             self._socket.bind((host, port))
             self._socket.listen(BACKLOG)
         except OSError as error:
