@@ -12,6 +12,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from board_cli import routes
+
 PACKAGE = Path(__file__).resolve().parent
 ROOT = PACKAGE.parent.parent.parent  # The checkout; it means nothing unless IN_CHECKOUT.
 IN_CHECKOUT = PACKAGE == ROOT / "cli/src/board_cli"
@@ -47,6 +49,7 @@ class Service:
     tasks: bool = False  # Whether its worker runs Celery tasks.
     fallback_port: int | None = None  # Where a built-in service moves if a user's older service already has its `port`.
     replays: bool = False  # Whether the console may send dead letters to its /v1/replays. Web knows the built-in ones.
+    routes: tuple[str, ...] = ()  # Its public paths at the board's own address; `board_cli.routes` has the syntax.
 
     @property
     def is_built_in(self) -> bool:
@@ -91,7 +94,18 @@ def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
         if first.port == second.port:
             free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in services})
             raise BadManifest(f"services {first.name} and {second.name} both have port = {first.port}; free are {free}")
+    for first, second in itertools.combinations(services, 2):
+        _refuse_shared_paths(first, second)
     return {service.name: service for service in services}
+
+
+def _refuse_shared_paths(first: Service, second: Service) -> None:
+    for taken, wanted in itertools.product(first.routes, second.routes):
+        if routes.overlap(taken, wanted):
+            raise BadManifest(
+                f"the route {wanted} of {second.name} overlaps {taken} of {first.name}; "
+                f"in its [tool.board], write /{second.name}{wanted}"
+            )
 
 
 def _moved_if_taken(service: Service, services: list[Service]) -> Service:
@@ -105,12 +119,18 @@ def read(path: Path) -> Service:
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
-    types |= dict.fromkeys(("topics", "reads", "writes"), list) | {"fallback_port": int, "replays": bool}
+    types |= dict.fromkeys(("topics", "reads", "writes", "routes"), list) | {"fallback_port": int, "replays": bool}
     for key, value in table.items():
         if type(value) is not types.get(key):
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
     if table.get("port") not in PORTS or table.get("fallback_port", 0) not in PORTS:
         raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}; {ADVICE}")
+    for route in table.get("routes", []):
+        if not routes.is_valid(route, path.parent.name):
+            raise BadManifest(
+                f"{path}: [tool.board] the route {route!r} is not allowed; begin it with /v1/ or /{path.parent.name}/v1/, "
+                "and write {id} for a number or {name} for any one segment"
+            )
     source_packages = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
     packages = [manifest["package"]] if "package" in manifest else source_packages
     if len(packages) != 1:

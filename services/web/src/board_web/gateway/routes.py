@@ -1,0 +1,93 @@
+"""The public routes of the services, from `routes` in each service's `[tool.board]`.
+
+`board_cli.routes` describes their syntax, and checks it before a board starts.
+"""
+
+import functools
+import os
+import re
+import sys
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from django.conf import settings
+from servicekit.runtime import environment
+
+WEB = "web"
+PACKAGE = Path(__file__).resolve().parent.parent
+PLACEHOLDERS = {"{id}": "[0-9]+", "{name}": "[^/]+"}
+OPENAPI_PARAMETER = re.compile(r"\{\w+\}")
+
+
+@dataclass(frozen=True)
+class Service:
+    """A service that has public routes."""
+
+    name: str
+    url: str  # Where web reaches it.
+    routes: tuple[str, ...]
+
+    def publishes(self, public_path: str) -> bool:
+        """Return whether this percent-decoded path of the board's address is one of the service's routes."""
+        return self._pattern.fullmatch(public_path) is not None
+
+    def own_path(self, public_path: str) -> str:
+        """Return the path at the service's own port for a path that it publishes."""
+        if public_path.startswith(f"/{self.name}/v1/"):
+            return public_path.removeprefix(f"/{self.name}")
+        return public_path
+
+    def public_path(self, own_path: str) -> str | None:
+        """Return where the board's address serves this path of the service, or None if the path is internal.
+
+        The path may be a template of OpenAPI, such as /v1/articles/{article_id}.
+        """
+        for candidate in (own_path, f"/{self.name}{own_path}"):
+            if self.publishes(OPENAPI_PARAMETER.sub("1", candidate)):
+                return candidate
+        return None
+
+    @functools.cached_property
+    def _pattern(self) -> re.Pattern[str]:
+        return re.compile("|".join(_expression(route) for route in self.routes))
+
+
+@functools.cache
+def services() -> dict[str, Service]:
+    """Return, by name, the services that declare public routes and whose address is known. Web is one of them."""
+    found = {}
+    for name, manifest in sorted(_manifests().items()):
+        table = tomllib.loads(manifest.read_text("utf-8")).get("tool", {}).get("board", {})
+        if not table.get("routes"):
+            continue
+        if url := _url(name):
+            found[name] = Service(name, url, tuple(table["routes"]))
+    return found
+
+
+def _manifests() -> dict[str, Path]:
+    """Return each service's pyproject.toml in a checkout, or else the copy that its wheel has installed (pdm_build.py)."""
+    project = PACKAGE.parent.parent
+    if PACKAGE.parent.name == "src" and (project / "pyproject.toml").is_file():
+        return {path.parent.name: path for path in project.parent.glob("*/pyproject.toml")}
+    installed: dict[str, Path] = {}
+    for directory in sys.path:
+        for path in Path(directory).glob("board_services/*/service.toml"):
+            installed.setdefault(path.parent.name, path)
+    return installed
+
+
+def _url(name: str) -> str:
+    """Return the service's address, or an empty string if this deployment does not run it."""
+    if name == WEB:
+        return str(settings.LOCAL_URL)
+    variable = f"{name.upper().replace('-', '_')}_URL"
+    if os.environ.get(variable):
+        return environment.url(variable, ("http", "https"))
+    default = str(getattr(settings, variable, ""))
+    return default if default.startswith("http") else ""
+
+
+def _expression(route: str) -> str:
+    return "/".join(PLACEHOLDERS.get(segment, re.escape(segment)) for segment in route.split("/"))
