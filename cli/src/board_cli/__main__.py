@@ -22,7 +22,7 @@ from tinykraft_wire.macos import raise_open_files_limit
 
 from board_cli import __version__, hints
 from board_cli.deployment.broker_count import Default
-from board_cli.deployment.containers import MARK, require_offered
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
@@ -317,7 +317,7 @@ def main(argv: list[str] | None = None) -> int:
 
 def _run(words: list[str]) -> int:
     name = words[0] if words else ""
-    if not IN_CHECKOUT and name in EDITING_COMMANDS and os.environ.get(MARK):
+    if not IN_CHECKOUT and name in EDITING_COMMANDS and deployment().can_mount_checkout:
         raise CliError(f"{name} writes into your checkout, so mount that:\n    {WITH_CHECKOUT} {shlex.join(words)}")
     if not IN_CHECKOUT and name in {*SCRIPTS, *EDITING_COMMANDS}:
         raise CliError(
@@ -338,7 +338,7 @@ def _run(words: list[str]) -> int:
     if unknown:  # argparse would show only the usage of the whole program, which names no option.
         parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
     if arguments.command not in EDITING_COMMANDS:
-        require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
+        deployment().require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:
         return int(command.run(arguments))

@@ -7,7 +7,12 @@ So are `ACCEPT_SECONDS` and `SILENCE_SECONDS` in `upkeep.republishing`.
 
 ALIASES = {
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
+    "board_cli.commands.restore:COMPOSE_COMMAND": "board_cli.deployment.containerized:COMPOSE_RESTORE",
     "board_cli.compose.generator:write": "board_cli.compose.listings:update",
+    "board_cli.deployment.containers:is_inside": "board_cli.deployment._retired:is_inside",
+    "board_cli.deployment.containers:piped_command": "board_cli.deployment._retired:piped_command",
+    "board_cli.deployment.containers:require_offered": "board_cli.deployment._retired:require_offered",
+    "board_cli.deployment.containers:require_up": "board_cli.deployment._retired:require_up",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
     "board_cli.drills.records:has_open": "board_cli.drills.processes:has_open",
@@ -36,7 +41,13 @@ ALIASES = {
     "board_cli.supervisor.nightly_backups:FREE_SHARE_MIN": "board_cli.upkeep.backups.retention:FREE_SHARE_MIN",
     "board_cli.supervisor.nightly_backups:KEPT": "board_cli.upkeep.backups.retention:KEPT",
     "board_cli.supervisor.nightly_backups:PATTERN": "board_cli.upkeep.backups.retention:PATTERN",
+    "board_cli.upkeep.backups.databases:COMPOSE_REMEDIES": "board_cli.deployment.containerized:COMPOSE_REMEDIES",
+    "board_cli.upkeep.backups.databases:KUBERNETES_REMEDIES": "board_cli.deployment.containerized:KUBERNETES_REMEDIES",
+    "board_cli.upkeep.backups.places:key_directories": "board_cli.deployment._retired:key_directories",
+    "board_cli.upkeep.backups.places:layout_of": "board_cli.deployment._retired:layout_of",
     "board_cli.upkeep.backups.places:sync": "board_cli.files:sync",
+    "board_cli.upkeep.purging.files:broker_directories": "board_cli.deployment._retired:broker_directories",
+    "board_cli.upkeep.uploads:bucket_of": "board_cli.deployment._retired:bucket_of",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

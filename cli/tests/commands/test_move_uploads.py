@@ -13,6 +13,7 @@ import pytest
 from board_cli.__main__ import main
 from board_cli.commands import move_uploads
 from board_cli.deployment import uploads_record
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.upkeep import uploads
@@ -37,7 +38,7 @@ def move(data: Path, *words: str, failing: str = "") -> list[tuple[str, str, str
     steps = []
 
     def transfer(layout: Layout, action: str, source: str, *_: Any) -> None:
-        steps.append((action, source, uploads.bucket_of(layout)))
+        steps.append((action, source, deployment().bucket(layout)))
         if action == failing:
             raise CliError("interrupted")
 

@@ -11,7 +11,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.purge_record import OVERDUE_SECONDS, Record, write_json
 from board_cli.terminal import Terminal
 
@@ -51,7 +51,7 @@ def note_purge(data: Path) -> None:
     record = Record(data)
     history, due_at = record.history(), record.due_at()
     overdue_at = None if due_at is None else due_at + OVERDUE_SECONDS
-    if containers.helm_release():
+    if deployment().purge_scheduler is not None:
         overdue_at = time.time() + CRON_JOB_SECONDS
     failed_at = history.tried_at if history.failures else 0
     _write(data, "purge", {"erased_until": history.erased_until, "failed_at": failed_at, "overdue_at": overdue_at})
@@ -68,10 +68,10 @@ def _read(data: Path, name: str) -> dict[str, Any] | None:
 
 def _write(data: Path, name: str, note: dict[str, Any]) -> None:
     try:
-        if containers.helm_release():
-            _write_to_valkey(name, note)
-        else:
+        if deployment().shares_data_directory:
             write_json(data / "notes" / f"{name}.json", note)
+        else:
+            _write_to_valkey(name, note)
     except OSError as error:
         Terminal(stderr=True).say(f"warning: /mod/system will not show this {name}: {error}")
 

@@ -18,7 +18,8 @@ from rich.filesize import decimal
 from rich.progress import Progress, TaskID
 
 from board_cli.clients.notes import note_backup
-from board_cli.deployment import containers, uploads_record
+from board_cli.deployment import uploads_record
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -26,7 +27,7 @@ from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
-from board_cli.upkeep.backups import archive, databases, output, places, purge_lock, retention
+from board_cli.upkeep.backups import archive, databases, output, purge_lock, retention
 from board_cli.upkeep.backups.exit_status import INCOMPLETE, NO_ROOM
 
 # Users' data exports are left out: they are kept for only a day, and could not be erased from a backup afterwards.
@@ -43,7 +44,7 @@ class _MissingUploads:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout = places.layout_of(arguments.data)
+    layout = deployment().layout(arguments.data)
     path = arguments.file  # It is None for standard output.
     is_nightly = getattr(arguments, "nightly", False)
     terminal = Terminal(stderr=path is None)
@@ -126,18 +127,14 @@ def _read_back(draft: Path) -> None:
 def _owners(layout: Layout) -> list[Service]:
     """Return the services with a database. A consumer (`group`) that has never started is skipped: it rebuilds from Kafka."""
     owners = [service for service in SERVICES.values() if service.database]
-    if containers.is_inside():
-        return owners
-    return [service for service in owners if not service.group or layout.database_file(service).parent.exists()]
+    return [service for service in owners if not (service.group and deployment().has_never_started(layout, service))]
 
 
 def _check_board(layout: Layout) -> None:
     check_restore_finished(layout)
-    if containers.is_inside():
-        return
-    files = [layout.database_file(service) for service in _owners(layout)]
-    missing = [file for file in files if not file.exists()]
-    if missing == files:
+    owners = _owners(layout)
+    missing = [layout.database_file(service) for service in owners if deployment().lacks_database(layout, service)]
+    if len(missing) == len(owners):
         raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
     if missing:
         raise CliError(
@@ -159,7 +156,7 @@ def _members(
         if SERVICES[reader.name].keys:
             missing.update(uploads.required(reader))  # Every upload counts as missing until it has been yielded.
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
-    for directory in dict.fromkeys(places.key_directories(layout)):
+    for directory in dict.fromkeys(deployment().key_directories(layout)):
         # Leave out the file that names the S3 bucket: a restored board must not use the bucket of its original.
         key_files = _files(archive.KEYS, directory, progress)
         for name, content in key_files:
@@ -167,7 +164,7 @@ def _members(
             if name != str(uploads_record.FILE) and not is_in_subdirectory:
                 yield name, content
     with ExitStack() as stack:
-        if bucket := uploads.bucket_of(layout):
+        if bucket := deployment().bucket(layout):
             dumper = stack.enter_context(uploads.started(layout, bucket, "dump"))
             files = progress.track(uploads.dump(dumper), total=len(missing) or None, description=archive.UPLOADS)
         else:
@@ -179,7 +176,7 @@ def _members(
 
 
 def _required_now(layout: Layout) -> set[str]:
-    with uploads.started(layout, uploads.bucket_of(layout), "dump") as dumper:
+    with uploads.started(layout, deployment().bucket(layout), "dump") as dumper:
         return uploads.required(dumper)
 
 

@@ -4,8 +4,8 @@ import argparse
 import signal
 from contextlib import nullcontext
 
-from board_cli.deployment import containers
 from board_cli.deployment.containers import DrillLayout
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKERS
 from board_cli.deployment.membership import stored
 from board_cli.deployment.state import require_running
@@ -20,7 +20,7 @@ from board_cli.terminal import Terminal, plain_table
 
 
 def run(arguments: argparse.Namespace) -> int:
-    if containers.is_inside():
+    if not deployment().has_supervisor:
         return _remove_spare(arguments)
     layout, state = require_running(arguments.data)
     if state.phase != "ready":

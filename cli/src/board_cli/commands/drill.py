@@ -15,8 +15,8 @@ from board_lessons.facts import cleaning_up, results
 from board_lessons.steps import LESSONS
 from board_lessons.text import Text
 
-from board_cli.deployment import containers
 from board_cli.deployment.containers import DrillLayout
+from board_cli.deployment.current import deployment
 from board_cli.deployment.state import require_running
 from board_cli.drills import boards, drill_lock, processes, texts
 from board_cli.drills import run as drills
@@ -41,8 +41,7 @@ def run(arguments: argparse.Namespace) -> int:
         _list(terminal, language)
         return 0
     layout, _ = require_running(arguments.data)
-    if containers.is_inside():
-        layout = DrillLayout.of(layout.data)
+    layout = deployment().drill_layout(layout)
     definition = DRILLS[arguments.name]
     boards.check(layout, definition.name, arguments.replicas)  # Refuses a drill that needs other brokers than this board has.
     for number in ENDING:

@@ -6,7 +6,6 @@ and the files. `databases.started` wraps any such subprocess.
 
 import argparse
 import json
-import shlex
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,15 +14,14 @@ from typing import IO, Any
 from rich.filesize import decimal
 from rich.progress import Progress
 
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
-from board_cli.upkeep.backups import databases, output, places
+from board_cli.upkeep.backups import databases, output
 from board_cli.upkeep.backups.archive import CHUNK_BYTES
 
 # Article says who may read each thread. It comes last, so that no comment is newer than that answer.
@@ -33,7 +31,7 @@ INCOMPLETE = 3  # The exit status when the export was written, but the storage h
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout = places.layout_of(arguments.data)
+    layout = deployment().layout(arguments.data)
     path = arguments.file  # None for standard output.
     terminal = Terminal(stderr=path is None)
     try:
@@ -57,11 +55,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _require_board(layout: Layout) -> None:
     check_restore_finished(layout)
-    if containers.is_inside():
-        return
     for name in (*SOURCES, "web"):
-        file = layout.database_file(SERVICES[name])
-        if not file.exists():
+        if deployment().lacks_database(layout, SERVICES[name]):
+            file = layout.database_file(SERVICES[name])
             raise CliError(f"there is no board in {layout.data}: {file} is missing; name its directory with --data DIR")
 
 
@@ -108,11 +104,4 @@ def _report(summary: dict[str, Any], path: Path | None, terminal: Terminal) -> N
         terminal.say(f"warning: the export lacks {summary['lost_files']} files; {uploads.LOSS_REMEDY}")
     description = f"{path} ({decimal(path.stat().st_size)})" if path else "the export"
     terminal.say(f"wrote {description}; it has private boards and members' addresses, so keep it secret")
-    terminal.say(f"on the new site, create each board with the same readers, and run: {_import_command(path)}")
-
-
-def _import_command(path: Path | None) -> str:
-    if containers.is_inside():
-        return containers.piped_command("import --from NAME --board NAME - < FILE")
-    file = shlex.quote(str(path)) if path else "FILE"
-    return f"{PROGRAM} import --data NEW --from NAME --board NAME {file}"
+    terminal.say(f"on the new site, create each board with the same readers, and run: {deployment().import_command(path)}")

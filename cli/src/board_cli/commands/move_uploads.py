@@ -9,23 +9,23 @@ import argparse
 import json
 from pathlib import Path
 
-from board_cli.deployment import containers, lock, uploads_record
+from board_cli.deployment import lock, uploads_record
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
-from board_cli.upkeep.backups import places
 
 DIRECTORY = "directory"
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout, terminal = places.layout_of(arguments.data), Terminal()
+    layout, terminal = deployment().layout(arguments.data), Terminal()
     target = _bucket(layout, arguments.to)
     check_restore_finished(layout)
-    if containers.is_inside():
+    if not deployment().records_bucket:
         _move_in_container(layout, target, arguments, terminal)
         return 0
     if arguments.source is not None:
@@ -84,7 +84,7 @@ def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: 
 
 
 def _move_in_container(layout: Layout, target: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
-    current, location = uploads.bucket_of(layout), uploads_record.location(layout.data, target)
+    current, location = deployment().bucket(layout), uploads_record.location(layout.data, target)
     source = current if arguments.source is None else _bucket(layout, arguments.source)
     if source == target:
         raise CliError(f"the board uses {location} already; name the place that it used before with --from")

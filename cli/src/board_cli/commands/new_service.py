@@ -7,10 +7,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from board_cli.compose import listings
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import HOST, PORT_BASE
 from board_cli.errors import CliError
-from board_cli.installation import PROGRAM
 from board_cli.scaffolding import names, template
 from board_cli.services import DIRECTORY, ROOT, SERVICES, USER_PORTS, Service
 from board_cli.terminal import Terminal
@@ -26,10 +25,7 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError(f"no service was written: {error.filename}: {error.strerror}; fix that, and run it again") from error
     say(f"wrote services/{name}; its handler is in src/{names.package_of(name)}/consumers.py")
     say(f"updated {', '.join(str(path.relative_to(ROOT)) for path in changed)}")
-    if containers.is_inside():
-        say("start it with\n    docker compose up --build --wait")
-    else:
-        say(f"start it with\n    {PROGRAM} down && {PROGRAM} up\nor, under Compose\n    docker compose up --build --wait")
+    say("\n".join(["start it with", *deployment().start_new_service()]))
     say(f"then, with the default ports\n    curl {HOST}:{PORT_BASE + port}/v1/articles")
     return 0
 

@@ -2,7 +2,7 @@
 
 The directory gets no broker data and no read models. The first start creates a new cluster, and publishes the databases to it.
 A "loader" is a service's `manage.py load_rows` subprocess. `restore_marker` exists after an interrupted restore, whose leftovers
-may be replaced. `containers.is_inside` is true under Docker Compose and Kubernetes, and `helm_release` only in Kubernetes.
+may be replaced.
 """
 
 import argparse
@@ -17,11 +17,11 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from board_cli.deployment import containers, first_location, uploads_record
-from board_cli.deployment.layout import PORT_BASE, Layout
+from board_cli.deployment import uploads_record
+from board_cli.deployment.current import deployment
+from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.files import sync
-from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
@@ -29,15 +29,13 @@ from board_cli.upkeep.backups import databases, destination, places
 from board_cli.upkeep.backups.archive import DATABASES, KEYS, UPLOADS, Archive, database_member
 
 GROWTH = 2  # The estimated size of a database with its indexes, as a multiple of the size of its rows.
-COMPOSE_COMMAND = "docker compose run --rm -T restore - < FILE"
 FROM_INPUT = "restore - < FILE"
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout, terminal = places.layout_of(arguments.data), Terminal()
+    layout, terminal = deployment().layout(arguments.data), Terminal()
     try:
-        if containers.is_inside() and not containers.helm_release():
-            _check_container(layout)
+        deployment().require_restorable(layout)
         destination.check(layout)
         with working("reading the backup"), ExitStack() as stack:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
@@ -45,7 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
                 may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()
                 uploads.check(layout, bucket, if_used="" if may_have_files else "add --reuse-bucket")
             _restore(layout, archive, bucket, terminal)
-            if containers.helm_release():
+            if not deployment().restores_keys:
                 _compare_keys(layout, archive, terminal)
     except OSError as error:
         raise CliError(
@@ -55,20 +53,9 @@ def run(arguments: argparse.Namespace) -> int:
         terminal.say(f"warning: {uploads.describe_missing(archive.missing)}; {uploads.LOSS_REMEDY}")
     terminal.say("if staff have set a mail server on the settings page, mail is paused until they save it again")
     terminal.say(f"restored the backup of {archive.created}; start the board with")
-    if release := containers.helm_release():
-        terminal.say(f"    helm upgrade {release} CHART --reuse-values --set restoring=false --wait --timeout 1h")
-    elif containers.is_inside():
-        terminal.say("    docker compose up --wait")
-    else:
-        terminal.say(f"    {PROGRAM} up")
-        terminal.say("set its variables first, such as BOARD_SMTP_URL; also BOARD_PUBLIC_URL, unless the board remembers it")
-        terminal.say(f"beside a running board, add other ports, such as --port-base {PORT_BASE + 10000}")
+    for line in deployment().start_after_restore():
+        terminal.say(line)
     return 0
-
-
-def _check_container(layout: Layout) -> None:
-    if not all(os.access(directory, os.W_OK) for directory in places.key_directories(layout)):
-        raise CliError(f"this container cannot write the keys; use: {COMPOSE_COMMAND}")
 
 
 def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
@@ -83,14 +70,12 @@ def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
 
 def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
     """Open the archive as a seekable file. Input from a pipe is copied to a temporary file."""
-    pipe_command = containers.piped_command(FROM_INPUT) if containers.is_inside() else FROM_INPUT
     if path is None and sys.stdin.isatty():
-        raise CliError(f"standard input is a terminal; use: {pipe_command}")
+        raise CliError(f"standard input is a terminal; use: {deployment().piped_command(FROM_INPUT)}")
     try:
         file = stack.enter_context(path.open("rb")) if path else sys.stdin.buffer
     except OSError as error:
-        remedy = f"use: {pipe_command}" if containers.is_inside() else "name a file that the command backup has written"
-        raise CliError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
+        raise CliError(f"{path} cannot be read: {error.strerror}; {deployment().unreadable_backup_remedy()}") from error
     if file.seekable():
         return file
     try:
@@ -127,8 +112,7 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
             _write_files(layout, archive, sizes_on_disk, advance)
             if uploader is not None:
                 uploads.load(uploader, archive, advance)
-                if not containers.is_inside():
-                    uploads_record.write(layout.data, uploads_record.Record(bucket, directory=str(layout.data)))
+            deployment().record_restore(layout, bucket)
 
 
 def _send_header(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
@@ -145,8 +129,7 @@ def _send_header(loader: databases.Database, chunks: Iterator[bytes]) -> Iterato
 
 
 def _load(layout: Layout, loader: databases.Database, chunks: Iterator[bytes], advance: Callable[[int], None]) -> None:
-    if not containers.is_inside():
-        layout.database_file(SERVICES[loader.name]).parent.mkdir(exist_ok=True)
+    deployment().prepare_database(layout, SERVICES[loader.name])
     try:
         for chunk in chunks:
             loader.send(chunk)
@@ -161,7 +144,9 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
     """Write the keys and uploads, readable only by their owner. In Kubernetes the keys are skipped: a Secret holds them."""
     directories = set()
     for name in names:
-        if name.startswith(f"{DATABASES}/") or (containers.helm_release() and name.startswith(f"{KEYS}/")):
+        if name.startswith(f"{DATABASES}/"):
+            continue
+        if name.startswith(f"{KEYS}/") and not deployment().restores_keys:
             continue
         path = places.path_of(layout, name)
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -170,7 +155,5 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
                 advance(file.write(chunk))
         sync(path)
         directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
-    if not containers.is_inside():
-        first_location.note_unknown(layout.data)  # Marks the board as a copy, if the backup does not say where it came from.
     for directory in directories:  # Fsync them too, so that the new names survive a crash.
         sync(directory)

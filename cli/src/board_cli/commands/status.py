@@ -14,7 +14,8 @@ from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.cluster_health import silent_nodes
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.clients.notes import failed_backup_line
-from board_cli.deployment import containers, lock, memory
+from board_cli.deployment import lock, memory
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.loopback import probe
 from board_cli.deployment.membership import stored
@@ -46,7 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
     # A broker that was just removed is in the state until it has stopped.
     state.processes = [process for process in state.processes if process.name in specs]
     terminal = Terminal()
-    healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
+    healthy = _show_processes(terminal, state, specs) if deployment().has_supervisor else _show_containers(terminal, layout)
     if layout.low_memory:
         terminal.say(memory.NOTICE)
     drill = drill_lock.latest(layout)

@@ -26,7 +26,7 @@ from rich.progress import Progress
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import tokens_of, who_has_left
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
@@ -73,7 +73,7 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal()
     action = "forget" if arguments.forget_lost_files else "missing"  # Both list the missing files; "forget" drops their pictures.
     try:
-        with uploads.started(layout, uploads.bucket_of(layout), action) as file_checker:
+        with uploads.started(layout, deployment().bucket(layout), action) as file_checker:
             with working("comparing"):
                 findings = _compare_when_quiet(layout, terminal, arguments.timeout)
             with working("checking the uploads"):
@@ -184,7 +184,7 @@ def _read_intact_log(layout: Layout, show: Callable[[int], object]) -> LogView:
 
 
 def _damage_remedy(layout: Layout) -> str:
-    if containers.is_inside() or layout.external_broker or len(layout.broker_ids) >= BROKERS:
+    if layout.external_broker or len(layout.broker_ids) >= BROKERS:
         return (
             f"if `{PROGRAM} status` shows no other fault, stop that partition's leader, move its directory of the partition "
             "away, and start it again, so that it copies another replica"

@@ -1,16 +1,13 @@
 """Lets `./board` commands run in a container of Docker Compose or Helm, where the environment describes the board."""
 
 import os
-import socket
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from board_cli.deployment.layout import BROKERS, KAFKA_CONFIG, Layout, ProcessSpec
 from board_cli.deployment.membership import Membership, stored
 from board_cli.deployment.secret_paths import ADMIN
-from board_cli.errors import CliError
-from board_cli.services import SERVICES, Service
+from board_cli.services import Service
 
 MARK = "BOARD_IN_COMPOSE"  # The variable that docker-compose.yml sets in the container that runs the commands.
 KUBERNETES_MARK = "BOARD_IN_KUBERNETES"  # The variable that the Helm chart sets there, to the name of the release.
@@ -86,21 +83,9 @@ class DrillLayout(ComposeLayout):
         return []
 
 
-def is_inside() -> bool:
-    return bool(os.environ.get(MARK) or helm_release())
-
-
 def helm_release() -> str:
     """Return the name of the Helm release that this process belongs to, or an empty string outside Kubernetes."""
     return os.environ.get(KUBERNETES_MARK, "")
-
-
-def piped_command(arguments: str) -> str:
-    """Return how an operator runs a command that pipes an archive, such as `backup - > FILE`."""
-    if release := helm_release():
-        return f"kubectl exec -i deploy/{release}-commands -- board {arguments}"
-    # Under Compose, `restore` has a container of its own, which may write the keys.
-    return f"docker compose run --rm -T {'' if arguments.startswith('restore') else 'board '}{arguments}"
 
 
 def database_env(service: Service) -> dict[str, str]:
@@ -108,30 +93,3 @@ def database_env(service: Service) -> dict[str, str]:
     name = service.name
     variables = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
     return variables if service.database else {}
-
-
-def require_offered(command: str) -> None:
-    """Raises CliError if this process runs in a container, and the command cannot work there."""
-    if helm_release() and command not in COMMANDS:
-        raise CliError(
-            f"{command} does not work in Kubernetes; these do: {', '.join(COMMANDS)}. "
-            "`kubectl get pods` shows the processes, and the value kafka.replicas sets the number of brokers"
-        )
-    if is_inside() and command not in (*COMPOSE_COMMANDS, "brokers"):  # `brokers` refuses by itself, with one exception.
-        raise CliError(
-            f"{command} does not work under Docker Compose; these do: {', '.join(COMPOSE_COMMANDS)}. "
-            "`docker compose ps`, `up` and `down` show, start and stop the containers"
-        )
-
-
-def require_up(layout: Layout) -> None:
-    """Raises CliError if no service runs: Docker resolves the names of running containers only."""
-    if helm_release():
-        return  # The name of a Service resolves whether it has pods or not.
-    for service in SERVICES.values():
-        try:
-            socket.getaddrinfo(urlsplit(layout.url(service)).hostname, None)
-        except OSError:
-            continue
-        return
-    raise CliError("the board is not running; start it with docker compose up --build --wait")

@@ -11,7 +11,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from board_cli.deployment import containers, lock
+from board_cli.deployment import lock
+from board_cli.deployment.current import deployment
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
@@ -106,8 +107,8 @@ class Record:
         if not self.schedule().first_start and not history.erased_until:
             return "", False
         result = f"what was deleted before {_local_time(history.erased_until)} is erased" if history.erased_until else "none yet"
-        if release := containers.helm_release():
-            return f"purge: {result}; the CronJob {release}-purge starts the next", False
+        if scheduler := deployment().purge_scheduler:
+            return f"purge: {result}; {scheduler} starts the next", False
         outlook = f"the next is due at {_local_time(due_at)}" if due_at is not None else f"the job is off ({VARIABLE}=0)"
         return f"purge: {result}; {outlook}", False
 

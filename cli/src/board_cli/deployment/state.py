@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from board_cli.deployment import containers, kafka_clients, lock
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKERS, PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
@@ -66,9 +67,9 @@ def running_state(layout: Layout) -> State | None:
 
 def require_running(data: Path) -> tuple[Layout, State]:
     """Return the layout and state of the board on `data`, and point `kafka_clients` to it. Raises CliError if none runs."""
-    if containers.is_inside():
+    if not deployment().has_supervisor:
         layout: Layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
-        containers.require_up(layout)
+        deployment().require_up(layout)
         kafka_clients.use(layout)
         return layout, State(os.getpid(), layout.port_base, layout.external_broker, phase="ready")
     try:

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from board_cli.deployment import containers
 from board_cli.deployment.containers import SPARE_BROKER, DrillLayout
+from board_cli.deployment.current import deployment
 from board_cli.deployment.state import ProcessState, State
 from board_cli.processes.container_parent import START, STATE
 from board_cli.processes.parent_client import Parents
@@ -37,7 +37,7 @@ class ComposeCluster(RunningCluster):
 
     def _state(self) -> State:
         """Return a state that lists only the spare broker, and only while it runs."""
-        containers.require_up(self.layout)
+        deployment().require_up(self.layout)
         replies = {} if self._parents is None else self._parents.ask(self._name, STATE)
         pids = [reply["pid"] for reply in replies.values() if reply["pid"]]
         return State(0, self.layout.port_base, phase="ready", processes=[ProcessState(self._name, "ready", pid) for pid in pids])

@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from board_cli.deployment import containers, lock, uploads_record
+from board_cli.deployment import lock, uploads_record
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -20,10 +20,6 @@ from board_cli.upkeep.backups.archive import UPLOADS, Archive
 
 NAMES_SHOWN_MAX = 10
 LOSS_REMEDY = "put them back from an earlier backup, or give those pictures up with the command verify --forget-lost-files"
-
-
-def bucket_of(layout: Layout) -> str:  # `bucket_of_shell` reads the environment variable BOARD_UPLOADS.
-    return uploads_record.bucket_of_shell() if containers.is_inside() else uploads_record.read(layout.data).bucket
 
 
 @contextmanager

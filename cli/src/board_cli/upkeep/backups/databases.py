@@ -18,7 +18,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
 from board_cli.processes import fork_server
@@ -31,12 +31,6 @@ from board_cli.waiting import attempts
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
 PAUSE_SECONDS = 1.0  # The pause between two attempts lets the blocked writers continue.
-# Maps a part of an error message to the remedy under Docker Compose.
-COMPOSE_REMEDIES = {
-    "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
-    "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
-}
-KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
 # What the readers of a backup share, on PostgreSQL and on SQLite. The rules of `board_cli.deployment.preloaded` apply.
 READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.management.commands.dump_rows")
 SQLITE_READER_MODULES = ("servicekit.runtime.command_line", "servicekit.runtime.sqlite_snapshot")
@@ -111,8 +105,7 @@ class Database:
         lines = self._errors.read().decode(errors="replace").strip().splitlines()
         why = lines[-1].removeprefix("CommandError: ") if lines else f"its process ended with status {status}"
         why = why.removeprefix("django.core.exceptions.ImproperlyConfigured: ")
-        remedy_by_phrase = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
-        remedies = [remedy for phrase, remedy in remedy_by_phrase.items() if phrase in why and containers.is_inside()]
+        remedies = [remedy for phrase, remedy in deployment().database_remedies.items() if phrase in why]
         return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
 
 
@@ -141,7 +134,7 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
 @contextmanager
 def readers(layout: Layout, services: Iterable[Service]) -> Iterator[list[Database]]:
     """Run each service's `manage.py dump_rows` during the block. They are forked where the platform allows it."""
-    shared_modules = READER_MODULES if containers.is_inside() else SQLITE_READER_MODULES
+    shared_modules = SQLITE_READER_MODULES if deployment().has_database_files else READER_MODULES
     command = (sys.executable, *fork_server.PROGRAM, *shared_modules)
     spec = ProcessSpec("fork server", command, Path("/"), layout.python_env(), stage=0, port=0)
     with ExitStack() as stack:

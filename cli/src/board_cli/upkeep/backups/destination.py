@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from board_cli.deployment import containers, lock
+from board_cli.deployment import lock
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.files import sync
@@ -29,8 +30,8 @@ def check(layout: Layout) -> None:
 
 
 def _check_empty(layout: Layout) -> None:
-    # Under Docker Compose each database says itself whether it is empty.
-    if containers.is_inside() or not layout.data.exists():
+    # On a server, each database says itself whether it is empty.
+    if not deployment().has_database_files or not layout.data.exists():
         return
     allowed = {layout.data / DISK_HAS, layout.lock_file.parent}  # DISK_HAS is "lost+found".
     if layout.restore_marker.exists():
@@ -91,7 +92,7 @@ def _marked(layout: Layout) -> Iterator[None]:
         sync(layout.data)
     except BaseException:
         # In containers the rows are in PostgreSQL, which this cannot clear, so the restore marker stays.
-        if not containers.is_inside():
+        if deployment().has_database_files:
             with suppress(OSError):
                 _clear(layout)
                 layout.restore_marker.unlink()

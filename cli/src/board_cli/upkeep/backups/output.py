@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.errors import CliError
 from board_cli.files import sync
 from board_cli.installation import PROGRAM
@@ -94,8 +94,8 @@ def _check(path: Path, command: str) -> None:
         raise CliError(f"{path} is a directory; name a new file, such as {path / 'board.zip'}")
     if os.path.lexists(path):
         raise CliError(f"{path} exists already, and the {command} replaces nothing; choose another name, or remove it")
-    if containers.is_inside() and not any(os.path.ismount(parent) for parent in path.parents[:-1]):
-        raise CliError(f"{path} would be gone with this container; use: {containers.piped_command(f'{command} - > FILE')}")
+    if not deployment().outlives_command(path):
+        raise CliError(f"{path} would be gone with this container; use: {deployment().piped_command(f'{command} - > FILE')}")
     if not path.parent.is_dir():
         raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 

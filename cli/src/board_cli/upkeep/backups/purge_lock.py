@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from board_cli.deployment import containers, lock
+from board_cli.deployment import lock
+from board_cli.deployment.current import deployment
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -41,7 +42,7 @@ def held(data: Path) -> Iterator[None]:
 
 def _is_held_by_parent(record: Record) -> bool:
     """A supervisor of 1.0.0 takes the lock for its nightly backup, and may still be running after an upgrade of the files."""
-    return not containers.is_inside() and lock.holder(record.lock_file) == os.getppid()
+    return deployment().has_supervisor and lock.holder(record.lock_file) == os.getppid()
 
 
 def _wait_and_take(record: Record) -> lock.Lock:

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
 from board_cli.upkeep.purging.cluster import Offsets
@@ -12,15 +11,6 @@ from board_cli.upkeep.purging.waiting import Left
 
 # Prefixes of the log files that are not emptied, because these processes never log the content of a record or a key.
 KEPT_LOGS = ("broker", "valkey", "purge")
-
-
-def broker_directories(layout: Layout) -> list[Path]:
-    """Return the brokers' data directories, or none for an external cluster."""
-    if containers.is_inside():
-        return sorted(Path(containers.BROKERS_DIRECTORY).glob("*"))
-    # The directory of a removed broker is deleted only after the broker has stopped.
-    ids = dict.fromkeys((*layout.broker_ids, layout.membership.removing))
-    return [layout.data / layout.broker_name(broker_id) for broker_id in ids if broker_id is not None]
 
 
 def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:

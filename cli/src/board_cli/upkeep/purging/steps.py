@@ -14,7 +14,7 @@ from functools import partial
 from itertools import islice
 
 from board_cli.clients.records import records
-from board_cli.deployment import containers
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
@@ -66,10 +66,7 @@ class Purge:
         failures = self._erase_in_services(rolled_at) + self._erase_in_valkey()
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
-        if containers.helm_release():
-            self.remains.append("what errors have quoted in the pods' logs, and the volumes of brokers that were removed")
-        elif containers.is_inside():
-            self.remains.append("what errors have quoted in the containers' logs; docker compose up --force-recreate --wait")
+        self.remains.extend(deployment().purge_leftovers)
         if failures:
             raise CliError("; ".join(failures))
 
@@ -159,7 +156,7 @@ class Purge:
         """Delete the records before `cuts`, and wait until no replica has a segment with records before `ends`."""
         if not cuts:
             return
-        topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
+        topics, directories = {topic for topic, _ in cuts}, deployment().broker_directories(self._layout)
         seconds = self._topics.deletion_seconds()
 
         def remaining_work() -> Left:

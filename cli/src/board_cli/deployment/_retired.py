@@ -1,0 +1,45 @@
+"""Functions that only released programs call, through `board_cli._aliases`. Our own code uses `Deployment`."""
+
+from pathlib import Path
+
+from board_cli.deployment.containerized import ComposeDeployment, ContainerDeployment
+from board_cli.deployment.current import deployment
+from board_cli.deployment.layout import Layout
+
+
+def is_inside() -> bool:
+    return isinstance(deployment(), ContainerDeployment)
+
+
+def piped_command(arguments: str) -> str:
+    return _container_deployment().piped_command(arguments)
+
+
+def require_up(layout: Layout) -> None:
+    _container_deployment().require_up(layout)
+
+
+def require_offered(command: str) -> None:
+    deployment().require_offered(command)
+
+
+def layout_of(data: Path) -> Layout:
+    return deployment().layout(data)
+
+
+def key_directories(layout: Layout) -> tuple[Path, Path]:
+    return deployment().key_directories(layout)
+
+
+def broker_directories(layout: Layout) -> list[Path]:
+    return deployment().broker_directories(layout)
+
+
+def bucket_of(layout: Layout) -> str:
+    return deployment().bucket(layout)
+
+
+def _container_deployment() -> ContainerDeployment:
+    """Outside a container, the functions that use this assume Docker Compose."""
+    current = deployment()
+    return current if isinstance(current, ContainerDeployment) else ComposeDeployment()
