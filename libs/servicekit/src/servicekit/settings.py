@@ -6,13 +6,13 @@ A service's settings module begins with `from servicekit.settings import *`, and
 import secrets
 from typing import Any
 
-from servicekit.runtime import environment, public_url, rest_settings
+from servicekit.runtime import debug_mode, environment, public_url, rest_settings
 
 # The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
 
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
-DEBUG = False
+DEBUG = debug_mode.is_on()
 ALLOWED_HOSTS = [host.strip() for host in environment.text("ALLOWED_HOSTS", "127.0.0.1,localhost,[::1],testserver").split(",")]
 # The board's public address. It is empty when the board only runs locally.
 PUBLIC_URL = public_url.read()
@@ -61,6 +61,17 @@ LOGGING: dict[str, Any] = {
     "root": {"handlers": ["stderr"], "level": environment.choice("LOG_LEVEL", LOG_LEVELS, "INFO")},
     "loggers": {"django.request": {"level": "ERROR"}, "waitress.queue": {"level": "ERROR"}},
 }
+
+if DEBUG:
+    ALLOWED_HOSTS = debug_mode.allowed_hosts()
+    MIDDLEWARE.insert(0, "servicekit.rest.debug_pages.DebugPagesMiddleware")
+    DEFAULT_EXCEPTION_REPORTER_FILTER = "servicekit.rest.debug_pages.SecretsFilter"
+    DRAIN_SECONDS = 0  # A restart must be quick, and no other replica takes over.
+    # Unless the loaders are named, Django caches templates.
+    TEMPLATES[0] |= {"APP_DIRS": False, "OPTIONS": {"loaders": ["django.template.loaders.app_directories.Loader"]}}
+    LOGGING["formatters"]["plain"] = {"()": "servicekit.runtime.logs.PlainFormatter"}
+    LOGGING["handlers"]["stderr"]["formatter"] = "plain"
+    LOGGING["loggers"]["django"] = {"handlers": [], "level": "INFO"}  # Django's own handler would print each line again.
 
 KAFKA_BOOTSTRAP_SERVERS = environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092", file="BOARD_KAFKA_CONFIG")
 KAFKA_PREFERS_CONSUMER_PROTOCOL = True  # use the group protocol of KIP-848 where the cluster has it

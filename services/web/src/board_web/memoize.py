@@ -25,6 +25,9 @@ def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]
     """Like `functools.lru_cache`, but results and arguments together take at most `capacity(bytes_max)`."""
 
     def decorate(function: Callable[P, Text]) -> Callable[P, Text]:
+        if settings.DEBUG:  # A saved template must show at once.
+            return function
+
         # cachetools measures only values, so each value carries a size that includes its key.
         @cached(LRUCache(capacity(bytes_max), getsizeof=lambda entry: entry[1]), lock=threading.Lock())
         def weighed(*args: P.args, **options: P.kwargs) -> tuple[Text, int]:

@@ -122,6 +122,12 @@ FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
 FILE_UPLOAD_HANDLERS = ["board_web.pictures.files.NamelessUploadHandler"]
 PICTURE_QUOTA_MB = environment.whole_number("BOARD_PICTURE_QUOTA_MB", 500, smallest=0, largest=1_000_000)
 
+if DEBUG:  # Templates and static files are read from their sources at each request.
+    MIDDLEWARE.insert(0, "servicekit.rest.debug_pages.DebugPagesMiddleware")
+    MIDDLEWARE.insert(1, "board_web.pages.source_files.SourceFilesMiddleware")
+    TEMPLATES[0]["OPTIONS"]["loaders"] = ["board_web.ui.template_loader.Loader"]
+    STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
+
 SECRET_KEY = read_secret_key()
 AUTH_USER_MODEL = "accounts.User"
 PASSWORD_HASHERS = ["board_web.accounts.hashers.Argon2"]

@@ -90,8 +90,15 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         return _unavailable(context["request"], error)
     if isinstance(error, exceptions.APIException):
         return _from_framework(error)
+    if settings.DEBUG and wants_debug_page(context["request"]):
+        return None  # Django then logs the error, and shows its debug page.
     log.exception("answered 500")
     return _problem(status.HTTP_500_INTERNAL_SERVER_ERROR, "error", "something went wrong here; the log has the correlation id")
+
+
+def wants_debug_page(request: HttpRequest | Request) -> bool:
+    """Return whether a browser has opened the address. Programs get the same responses in debug mode as without it."""
+    return "text/html" in request.headers.get("Accept", "")
 
 
 def what_is_allowed(error: Exception) -> str | None:

@@ -16,6 +16,7 @@ from waitress.server import BaseWSGIServer, create_server
 from waitress.task import WSGITask
 
 from servicekit.rest import headers, problems
+from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
 from servicekit.telemetry.middleware import count_request
@@ -69,6 +70,7 @@ class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annota
 
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
+    debug_mode.check_listener(host)
     application = headers.bounded(get_wsgi_application())  # rejects overlong headers with 431
     sockets: dict[int, Any] = {}
     with bound(host, port):

@@ -29,6 +29,18 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(fields, ensure_ascii=False)
 
 
+class PlainFormatter(logging.Formatter):
+    """Formats a log record for a person, in debug mode: one line, and below it any traceback as Python prints it."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        text = f"{self.formatTime(record, '%H:%M:%S')} {record.levelname} {record.name}: {_message(record)}"
+        if correlation_id := current_id():
+            text += f" [{correlation_id}]"
+        if record.exc_info:
+            text += "\n" + self.formatException(record.exc_info)
+        return _QUERY_VALUE.sub(r"\1…", text)
+
+
 def _message(record: logging.LogRecord) -> str:
     """Return the message. Django's messages about a request end with its raw path, which may hold secrets and is replaced."""
     message, request = record.getMessage(), getattr(record, "request", None)

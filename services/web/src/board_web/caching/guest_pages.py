@@ -59,7 +59,7 @@ def cached_for_guests(view: View) -> View:
     @wraps(view)
     def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
         version = updates.mark  # None while this process is not subscribed, and would miss updates.
-        if version is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
+        if settings.DEBUG or version is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
         key = cache_key(request)
         page = _cache.find(key, version)

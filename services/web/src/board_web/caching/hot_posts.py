@@ -11,6 +11,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
 from cachetools import LRUCache
+from django.conf import settings
 from django.http import HttpResponse
 from servicekit.outbox.changes import changes
 
@@ -86,7 +87,7 @@ class PageView:
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
         """Return the cached page, or render it. `made_of` identifies all that it shows besides the services' responses."""
-        if self._responses is None:
+        if self._responses is None or settings.DEBUG:
             return render()
         cached = self._page.for_guests
         if cached is None or cached[0] != made_of:

@@ -4,8 +4,10 @@ import gzip
 import io
 import secrets
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import cast
 
+from django.conf import settings
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware, re_accepts_gzip
@@ -23,6 +25,7 @@ FAST_GZIP_BYTES, FAST_GZIP_LEVEL = 64 << 10, 3  # Responses above this size get 
 POLICY = (
     "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
 )
+DEBUG_PAGE_MARK = b'<meta name="robots" content="NONE,NOARCHIVE">'  # Django's debug pages have it, and ours do not.
 
 
 class TextGZipMiddleware(GZipMiddleware):
@@ -64,7 +67,8 @@ class PagesMiddleware:
                 return self._get_response(request)
         has_body = request.method == "POST" and request.META.get("CONTENT_LENGTH", "") not in ("", "0")
         response = errors.no_form(request) if has_body and request.content_type not in FORMS else self._get_response(request)
-        response["Content-Security-Policy"] = POLICY
+        if not _is_debug_page(response):  # It has inline styles and scripts.
+            response["Content-Security-Policy"] = POLICY
         # Browsers must revalidate a cached page, which costs only a 304 if it is unchanged.
         response.headers.setdefault("Cache-Control", "private, no-cache")
         return response
@@ -76,3 +80,9 @@ class PagesMiddleware:
         if isinstance(exception, Unavailable | OperationalError | InterfaceError):
             return errors.unavailable(request)
         return None
+
+
+def _is_debug_page(response: HttpResponse) -> bool:
+    if not settings.DEBUG or response.streaming:
+        return False
+    return response.status_code >= HTTPStatus.BAD_REQUEST and DEBUG_PAGE_MARK in response.content

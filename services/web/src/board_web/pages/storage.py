@@ -12,6 +12,7 @@ from board_web.pages import icons
 
 SCRIPT, STYLESHEET = "board.js", "board.css"
 PARTS, STYLES = "scripts/", "styles/"  # The directories of the source files for SCRIPT and STYLESHEET.
+BUNDLES = (SCRIPT, STYLESHEET, icons.LICENCE)
 PACKAGE = Path(__file__).resolve().parents[1]
 # The files that produce HTML, and so can name icons.
 NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presenting.py")
@@ -24,17 +25,22 @@ class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] 
     """Joins the files in PARTS to SCRIPT, and those in STYLES to STYLESHEET with the icons, in the order of their names."""
 
     def post_process(self, paths: dict[str, Any], dry_run: bool = False, **options: Any) -> Iterator[Any]:
-        styles = _CSS_COMMENT_OR_INDENT.sub("", _pop_directory(paths, STYLES))
-        sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
-        made = {
-            SCRIPT: _COMMENT_LINE.sub("", _pop_directory(paths, PARTS)),
-            STYLESHEET: styles + icons.stylesheet(icons.names_in([styles, *sources])),
-            icons.LICENCE: icons.licence(),
-        }
+        made = bundle(paths)
         for name, content in made.items():
             self.delete(name)
             self.save(name, ContentFile(content.encode()))
         yield from super().post_process(paths | {name: (self, name) for name in made}, dry_run, **options)
+
+
+def bundle(paths: dict[str, Any]) -> dict[str, str]:
+    """Return the contents of BUNDLES by name, and remove their source files from `paths`."""
+    styles = _CSS_COMMENT_OR_INDENT.sub("", _pop_directory(paths, STYLES))
+    sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
+    return {
+        SCRIPT: _COMMENT_LINE.sub("", _pop_directory(paths, PARTS)),
+        STYLESHEET: styles + icons.stylesheet(icons.names_in([styles, *sources])),
+        icons.LICENCE: icons.licence(),
+    }
 
 
 def _pop_directory(paths: dict[str, Any], directory: str) -> str:

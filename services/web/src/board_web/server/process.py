@@ -20,6 +20,7 @@ from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
 from servicekit.rest import headers
 from servicekit.rest.server import DRAIN_POLL_SECONDS
+from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import bound
 
 from board_web.accounts import admission
@@ -32,6 +33,7 @@ from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
 from board_web.server.protocol import BoundedHeadProtocol
 from board_web.site.current import current
+from board_web.site.mode import is_club
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
@@ -92,6 +94,7 @@ class _Server(uvicorn.Server):
 
 def serve(host: str, port: int) -> None:
     """Serve until SIGTERM or SIGINT, and finish the requests in progress. Raises CannotListen if binding fails."""
+    debug_mode.check_listener(host)
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
@@ -105,16 +108,19 @@ def serve(host: str, port: int) -> None:
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGINT, end)
     try:
-        # DRF's static files are for its browsable API, which is turned off.
-        call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
+        if not settings.DEBUG:  # In debug mode, `pages.source_files` serves them.
+            # DRF's static files are for its browsable API, which is turned off.
+            call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
         current.follow(*LOADERS)  # Loads the site's settings, and reloads them periodically.
+        if settings.DEBUG and is_club():  # The choice of staff is in the database, where the settings cannot see it.
+            debug_mode.refuse(debug_mode.CLUB_OBJECTION)
         pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(
             ServeStaticASGI(
                 Streams(Uploads(RequestThreads(application)), feed, pages),  # Each layer passes on what is not its own.
-                root=settings.STATIC_ROOT,
+                root=None if settings.DEBUG else settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,
             ),

@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import Any
 
 from django import template
+from django.conf import settings
 from django.template.loader import get_template
 from django.utils.html import escape, format_html
 from django.utils.safestring import SafeString, mark_safe
@@ -110,7 +111,7 @@ def lag_line(snapshot: Snapshot, group: str, seconds: int = 60) -> SafeString:
     return _lag(group, history, None if state is None else known_lag(state), intervals, get_language() or "")
 
 
-@lru_cache(CACHE_ENTRIES)
+@lru_cache(0 if settings.DEBUG else CACHE_ENTRIES)  # In debug mode, a saved template must show at once.
 def _lag(group: str, history: tuple[int | None, ...], current_lag: int | None, intervals: int, language: str) -> SafeString:
     """Render a line in an SVG of 300 by 40, with y = 38 for no lag and y = 2 for the peak. `language` is only a cache key."""
     peak = max((lag or 0 for lag in history), default=0)

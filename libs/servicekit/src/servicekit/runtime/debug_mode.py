@@ -1,0 +1,72 @@
+"""Reads BOARD_DEBUG, which turns on Django's debug pages and plain logs, and turns off the caches of templates.
+
+A debug page shows source code and other people's data, so a service refuses this mode unless the board is a learner's own.
+"""
+
+import os
+from collections.abc import Mapping
+from ipaddress import ip_address
+from typing import NoReturn
+
+from servicekit.runtime import environment
+
+VARIABLE = "BOARD_DEBUG"
+CLUB_OBJECTION = "this is a club's board"
+_PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"  # The host address on which Docker Compose publishes the pages.
+_ON = ("ON", "1", "TRUE", "YES")
+_OFF = ("OFF", "0", "FALSE", "NO")
+
+
+def is_on() -> bool:
+    """Return whether the mode is on. The process exits if the value is invalid, or if this board may not have the mode."""
+    if environment.choice(VARIABLE, _ON + _OFF, "off") in _OFF:
+        return False
+    if reason := objection(os.environ):
+        refuse(reason)
+    return True
+
+
+def objection(variables: Mapping[str, str]) -> str | None:
+    """Return why a service with this environment may not show debug pages, or None if it may."""
+    if variables.get("BOARD_MODE", "").strip().lower() == "club":
+        return f"{CLUB_OBJECTION} (BOARD_MODE)"
+    for name in ("BOARD_PUBLIC_URL", "BOARD_PROXY", "BOARD_IN_KUBERNETES"):
+        if variables.get(name, "").strip():
+            return f"other machines can reach this board ({name})"
+    published = variables.get(_PUBLISHED_VARIABLE)
+    if published and not _is_loopback(published):
+        return f"other machines can reach this board (WEB_ADDRESS={published})"
+    return None
+
+
+def check_listener(host: str) -> None:
+    """Exit if a server in this mode would listen to other machines. Under Compose, the published address decides that."""
+    if is_on() and not _is_loopback(os.environ.get(_PUBLISHED_VARIABLE) or host):
+        refuse(f"other machines can reach this server (--host {host})")
+
+
+def refuse(reason: str) -> NoReturn:
+    advice = "Start it without debug mode (--reload), or develop on another board"
+    environment.refuse(VARIABLE, "on", f"{reason}, and debug pages show code and private data. {advice}")
+
+
+def allowed_hosts() -> list[str]:
+    """Return this machine's names, and those by which the services call each other.
+
+    With any other name, a page of another site could read the debug pages through DNS rebinding.
+    """
+    hosts = ["127.0.0.1", ".localhost", "[::1]", "testserver"]
+    if published := os.environ.get(_PUBLISHED_VARIABLE):
+        hosts.append(published)
+    for name, value in os.environ.items():
+        container = name.removesuffix("_URL").lower().replace("_", "-")
+        if value.startswith(f"http://{container}:"):  # For example, READ_VIEW_URL=http://read-view:8000.
+            hosts.append(container)
+    return hosts
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host.strip("[]")).is_loopback
+    except ValueError:
+        return host == "localhost"
