@@ -9,9 +9,10 @@ import pytest
 from tinykraft.cli.client import cluster as module
 from tinykraft.cli.client.cluster import BOOTSTRAP_CONTROLLER, Cluster
 from tinykraft.cli.failures import Unavailable, UsageError
+from tinykraft.testing import BrokerProcess
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-from ..conftest import Fresh, MakeTopic
+from ..conftest import Fresh, MakeTopic, Run
 from ..fake_broker import free_address
 
 
@@ -51,6 +52,29 @@ def test_error_lists_every_unreachable_bootstrap_address() -> None:
     assert first in str(raised.value)
     assert second in str(raised.value)
     assert "is --bootstrap-server correct?" in str(raised.value)
+
+
+@pytest.mark.full
+def test_an_unreachable_advertised_address_is_explained(run: Run) -> None:
+    listening = free_address()
+    advertised = free_address()
+    controller = free_address()
+    settings = {
+        "listeners": f"PLAINTEXT://127.0.0.1:0,EXTERNAL://{listening},CONTROLLER://{controller}",
+        "advertised.listeners": f"PLAINTEXT://127.0.0.1:0,EXTERNAL://{advertised}",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "controller.quorum.voters": f"1@{controller}",
+        "offsets.topic.num.partitions": "1",
+    }
+    explanation = f"{advertised} (Connection refused). Node 1 advertises this address (advertised.listeners)"
+    with BrokerProcess(settings):
+        assert run("topics", "--create", "--topic", "orders", server=listening).status == 0
+        assert explanation in run("get-offsets", "--topic", "orders", server=listening).err
+        assert explanation in run("consumer-groups", "--list", server=listening).err
+        with Cluster(listening, "tests") as cluster, pytest.raises(Unavailable) as raised:
+            cluster.coordinator("readers")
+        assert explanation in str(raised.value)
+        assert "advertises" not in run("get-offsets", "--topic", "orders", server=f"{listening},{advertised}").err
 
 
 def test_describe_lists_brokers_or_controllers_by_the_bootstrap_option(

@@ -108,7 +108,20 @@ class Cluster:
         if node_id not in self._nodes:
             raise Unavailable(f"broker {node_id} is not available")
         found = self._nodes[node_id]
-        return self._connection((found.host, found.port))
+        try:
+            return self._connection((found.host, found.port))
+        except Unavailable as error:
+            raise Unavailable(f"{error}{self._explain_address(found)}") from error
+
+    def _explain_address(self, node: Node) -> str:
+        """Return the sentences that say where an unreachable address came from, or nothing if the user gave it."""
+        if (node.host, node.port) in self._bootstrap:
+            return ""
+        return (
+            f". Node {node.node_id} advertises this address (advertised.listeners); {self._option} is only the first contact. "
+            "If that node is running, start from a listener whose addresses can be reached from here. "
+            "Inside a container, that is usually the one with the containers' host names, not localhost"
+        )
 
     def node_ids(self) -> list[int]:
         """Return the sorted ids of the live brokers."""
@@ -200,7 +213,10 @@ class Cluster:
         if held is None or not held.usable:
             self.forget_coordinator(group)
             found = self.coordinator_node(group)
-            held = Connection(found.host, found.port, self.client_id, self.request_timeout_s, self._security)
+            try:
+                held = Connection(found.host, found.port, self.client_id, self.request_timeout_s, self._security)
+            except Unavailable as error:
+                raise Unavailable(f"{error}{self._explain_address(found)}") from error
             self._coordinators[group] = held
         return held
 
