@@ -2,7 +2,8 @@
 
 The originals went through the services and their consumers, so the copies in the owners' tables, the search index, the
 notifications and read-view's projection agree with each other. Popular keeps no posts of that age, and views are not copied.
-The log has no events of the copies until `fill_log`.
+The log has no events of the copies until `fill_log`. `./board seed --posts` places its copies in the same way, but leaves the
+projections to the consumers (ADR 0158).
 """
 
 import json
@@ -11,16 +12,14 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 import psycopg
-from board_cli.sample.history import DAYS, LOW_BITS
+from board_cli.sample.copies import older_id, shifts
+from board_cli.sample.history import LOW_BITS
 from board_cli.services import SERVICES
 from redis import Redis
 from servicekit.envelope import format_time
 
 from bench.board.postgresql_board import PostgresqlBoard
 
-DAY_MS = 86_400_000
-# The copies are spread over this time before the oldest seeded post.
-SPAN_MS = 360 * DAY_MS
 # As read_view.tasks.TEXTS_MAX, and search.entries.SEQUENCE_BITS. Those modules need their service's settings.
 TEXTS_MAX, SEQUENCE_BITS = 10_000, 12
 # SQL that moves the value of the column {0} back by `shift` milliseconds.
@@ -61,17 +60,16 @@ run.republish(routine=True, consumed=bulk.Consumed({}, set()))
 
 def multiply(board: PostgresqlBoard, times: int, log: Callable[[str], None]) -> None:
     """Make the board `times` as large. Its consumers must have read the whole log, and nobody may write meanwhile."""
-    # The odd milliseconds keep the ids of different copies apart.
-    shifts = [DAYS * DAY_MS + number * (SPAN_MS // times // 1000 * 1000 + 1) for number in range(1, times)]
+    shifts_ms = shifts(times - 1)
     for database, tables in TABLES.items():
         with board.connect(database) as connection:
             # The role `replica` skips the checks of foreign keys. Compiling these statements would take longer than it saves.
             connection.execute("SET session_replication_role = replica; SET maintenance_work_mem = '256MB'; SET jit = off")
             for table, changes in tables.items():
-                log(f"{database}: {_copy_rows(connection, table, changes, shifts):,} rows added to {table}")
+                log(f"{database}: {_copy_rows(connection, table, changes, shifts_ms):,} rows added to {table}")
             connection.execute("VACUUM ANALYZE")
     with Redis(port=board.layout.valkey_port, decode_responses=True) as client:
-        _copy_documents(client, shifts)
+        _copy_documents(client, shifts_ms)
         log(f"valkey: {client.dbsize():,} keys")
 
 
@@ -85,7 +83,7 @@ def fill_log(board: PostgresqlBoard, log: Callable[[str], None]) -> None:
         subprocess.run(command, cwd=layout.service_directory(service), env=environment, check=True)
 
 
-def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str, str], shifts: Sequence[int]) -> int:
+def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str, str], shifts_ms: Sequence[int]) -> int:
     """Copy a table's rows once for each shift, and return the number added. Rebuilding indexes is faster than updating them."""
     values = {
         f'"{name}"': changes.get(name, TIME if kind.startswith("timestamp") else "{0}").format(f'"{name}"')
@@ -98,30 +96,30 @@ def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str,
     insert = f"""INSERT INTO "{table}" ({", ".join(values)}) SELECT {", ".join(values.values())}
         FROM original, (SELECT %s::bigint AS shift) copy WHERE {CONDITIONS.get(table, "TRUE")}"""  # noqa: S608 - fixed names
     # The oldest copy comes first, so that the rows lie on the disk roughly as those of a real board do.
-    count = sum(connection.execute(insert, [shift]).rowcount for shift in reversed(shifts))
+    count = sum(connection.execute(insert, [shift]).rowcount for shift in reversed(shifts_ms))
     connection.execute("DROP TABLE original")
     for definition in indexes.values():
         connection.execute(definition)
     return count
 
 
-def _copy_documents(client: Redis, shifts: Sequence[int]) -> None:
+def _copy_documents(client: Redis, shifts_ms: Sequence[int]) -> None:
     """Copy the read-view service's documents and sorted indexes in Valkey once for each shift."""
     prefix = f"read_view:{client.get('read_view:live')}:"
     values = {key: client.get(key) for key in client.keys(f"{prefix}*:article:*")}
     indexes = {key: client.zrange(key, 0, -1, withscores=True) for key in client.keys(f"{prefix}index:*")}
     posts = len(indexes[f"{prefix}index:all"])
-    for number, shift in enumerate(shifts, start=1):
+    for number, shift in enumerate(shifts_ms, start=1):
         pipe, copies = client.pipeline(transaction=False), {}
         for key, value in values.items():
             part, kind, article_id = key.removeprefix(prefix).split(":")
             if part != "text" or number * posts < TEXTS_MAX:
-                new_key = f"{prefix}{part}:{kind}:{int(article_id) - (shift << LOW_BITS)}"
+                new_key = f"{prefix}{part}:{kind}:{older_id(article_id, shift)}"
                 copies[new_key] = _older_document(value, shift) if part == "document" else value
         pipe.mset(copies)
         for key, members in indexes.items():
             score_shift = shift if key.endswith(":active") else 0
-            pipe.zadd(key, {f"{int(member) - (shift << LOW_BITS):019d}": score - score_shift for member, score in members})
+            pipe.zadd(key, {f"{older_id(member, shift):019d}": score - score_shift for member, score in members})
         pipe.execute()
 
 

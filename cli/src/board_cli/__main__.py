@@ -29,6 +29,7 @@ from board_cli.installation import PROGRAM, default_data, tinykraft
 from board_cli.services import IN_CHECKOUT, ROOT
 
 DEFAULT_DATA = default_data()
+SEED_POSTS_MAX = 200_000  # The largest board that `./board bench size` has measured.
 LOAD_SECONDS_DEFAULT, LOAD_RATE_DEFAULT = 30.0, 50.0
 VERIFY_TIMEOUT_SECONDS_DEFAULT = 60.0
 PORT_BASE_HELP = (
@@ -94,6 +95,17 @@ def bytes_per_second(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 0 < int(text) < 2**63):
         raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number of bytes above 0 is, such as 10000000")
     return int(text)
+
+
+def post_count(text: str) -> int:
+    """argparse type: how many posts `seed` adds."""
+    try:
+        value = int(text)
+    except ValueError:
+        value = 0
+    if not 1 <= value <= SEED_POSTS_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number from 1 to {SEED_POSTS_MAX} is")
+    return value
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -227,7 +239,11 @@ def _add_account_commands(add: Callable[[str, str], argparse.ArgumentParser]) ->
 
 def _add_sample_and_verify_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
-    seed.add_argument("--small", action="store_true", help="30 posts only")
+    size = seed.add_mutually_exclusive_group()
+    size.add_argument("--small", action="store_true", help="30 posts only")
+    size.add_argument(
+        "--posts", type=post_count, metavar="N", help=f"add N posts, at most {SEED_POSTS_MAX}; all but 400 are older copies"
+    )
     load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
     load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
     load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")

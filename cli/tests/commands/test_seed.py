@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_cli.__main__ import main
 from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import seed
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
+from board_cli.upkeep import bulk_seed
 
 BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}
 
@@ -62,11 +64,11 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[FakeServic
     )
     monkeypatch.setattr(seed, "POLL_SECONDS", 0.0)
 
-    def seeded(board: FakeServices, behind: list[str]) -> int:
+    def seeded(board: FakeServices, behind: list[str], **options: int) -> int:
         monkeypatch.setattr(seed.Board, "of", lambda layout: board)
         monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
         monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds, show: behind)
-        return seed.run(argparse.Namespace(data=tmp_path, small=True))
+        return seed.run(argparse.Namespace(data=tmp_path, small=not options, **options))
 
     return seeded
 
@@ -79,6 +81,39 @@ def test_seed_returns_when_the_projections_show_the_data(
     assert len(board.imported["articles"]) == seed.SMALL_POSTS
     assert min(board.asked.values()) > 1
     assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("posts", [1, 401, 900])
+def test_posts_option_adds_that_many_posts_before_their_comments(
+    posts: int, run: Callable[..., int], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    copied: dict[str, int] = {}
+
+    def follow(layout: Layout, service: Any, arguments: tuple[str, str], *_: object) -> dict[str, int]:
+        assert service.name == "article" or "article" in copied
+        lines = Path(arguments[1].removeprefix("--file=")).read_bytes().splitlines()
+        copied[service.name] = len(lines)
+        return {"count": len(lines)} if lines else {}
+
+    monkeypatch.setattr(bulk_seed, "follow", follow)
+    board = FakeServices()
+    assert run(board, [], posts=posts) == 0
+    assert len(board.imported["articles"]) + copied.get("article", 0) == posts
+    comments = len(board.imported["comments"]) + copied.get("comment", 0)
+    assert f"{posts} posts, {comments} comments" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("text", ["0", "-5", "200001", "1.5", "10k", ""])
+def test_posts_option_names_its_bounds(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(["seed", f"--posts={text}"])
+    assert "a whole number from 1 to 200000" in capsys.readouterr().err
+
+
+def test_posts_that_could_fill_the_disk_are_refused(run: Callable[..., int], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bulk_seed.shutil, "disk_usage", lambda path: argparse.Namespace(free=50_000_000))
+    with pytest.raises(CliError, match=r"10000 posts need about 200 MB, but .* has 50 MB free"):
+        run(FakeServices(), [], posts=10_000)
 
 
 def test_seed_waits_until_the_outboxes_are_empty(run: Callable[[FakeServices, list[str]], int]) -> None:

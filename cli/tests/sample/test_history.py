@@ -79,3 +79,21 @@ def test_korean_particle_agrees_with_the_chosen_word(text: str, expected: str) -
 def test_posts_of_missing_boards_go_to_an_existing_one() -> None:
     boards = {slug: board_id for slug, board_id in BOARDS.items() if slug not in ("kafka", "django")}
     assert {article["board_id"] for article in generate(PEOPLE, STAFF, boards, NOW).articles} == set(boards.values())
+
+
+@pytest.mark.parametrize("board_zone", ["Asia/Seoul", "Asia/Kathmandu", "America/St_Johns"])
+@pytest.mark.parametrize("seconds", [0, 60, 7 * 3600 + 900, 86_399])
+def test_ten_posts_have_points_today_whatever_the_hour_and_the_boards_zone(board_zone: str, seconds: int) -> None:
+    """The command's own zone is Seoul in each case."""
+    midnight = datetime(2026, 6, 15, tzinfo=ZoneInfo(board_zone))
+    now = midnight + timedelta(seconds=seconds)
+    history = generate(PEOPLE, STAFF, BOARDS, now.astimezone(NOW.tzinfo), count=12, crowd=2)
+    today = [article for article in history.articles if midnight <= datetime.fromisoformat(article["created_at"]) <= now]
+    assert sum(bool(article["likes"]) for article in today) >= 10
+
+
+def test_nothing_is_dated_in_the_future_just_after_the_clocks_were_put_forward() -> None:
+    now = datetime(2026, 3, 29, 3, 1, tzinfo=ZoneInfo("Europe/Berlin"))
+    history = generate(PEOPLE, STAFF, BOARDS, now)
+    likes = [like for article in history.articles for like in article["likes"]]
+    assert max(datetime.fromisoformat(record["created_at"]) for record in (*history.articles, *history.comments, *likes)) <= now

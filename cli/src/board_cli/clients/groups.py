@@ -73,6 +73,12 @@ def wait_for_groups(
     return lag_descriptions
 
 
+def group_lags(bootstrap_servers: str) -> dict[str, int]:
+    """Return the total lag of each group that reads a topic of the board. Raises BrokerSilent."""
+    positions = [position for position in group_positions(bootstrap_servers) if position.topic in TOPICS]
+    return _lags(positions, [position.group for position in positions])
+
+
 def _lags(positions: Sequence[Position], group_ids: Sequence[str]) -> dict[str, int]:
     """Return the total lag of each of these groups that has a partition."""
     lags: dict[str, int] = {}

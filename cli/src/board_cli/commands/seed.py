@@ -2,7 +2,7 @@
 
 Sample users get their own accounts, never those of real members. Posts ("articles") and comments are added by the services'
 import commands, which keep their dates. Running it again adds the same data once more. It ends when the projections, the read
-models that services such as read-view build from Kafka events, show the data.
+models that services such as read-view build from Kafka events, show the data. `--posts` adds older copies of the sample.
 """
 
 import argparse
@@ -17,6 +17,8 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any
 
+from rich.progress import Progress
+
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import log_in
@@ -26,9 +28,12 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.activity import wait_for_exit
 from board_cli.sample import History, generate
+from board_cli.sample.copies import Copies
+from board_cli.sample.history import CROWD, POSTS
 from board_cli.sample.texts import names
 from board_cli.services import BUILT_IN_GROUPS, SERVICES
 from board_cli.terminal import Terminal
+from board_cli.upkeep.bulk_seed import import_copies, require_disk_space
 from board_cli.verify.log_view import ZONE
 from board_cli.waiting import StallTimeout, wait_until
 
@@ -38,34 +43,64 @@ SHOWN_TIMEOUT_SECONDS = 120.0
 POLL_SECONDS = 0.1
 SMALL_POSTS, SMALL_CROWD = 30, 20  # The sizes for --small.
 STAFF = "운영자"  # Korean for "operator": a name that no other user can have.
+WRITING = "writing the sample data"
 OWNERS = {"articles": "article", "comments": "comment", "views": "web"}  # The service that imports each kind of record.
 
 
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
+    posts = SMALL_POSTS if arguments.small else POSTS
+    if getattr(arguments, "posts", None) is not None:  # Released programs pass no `posts`.
+        posts = arguments.posts
+        require_disk_space(layout, posts)
     terminal = Terminal()
-    board = Board.of(layout)
-    sizes = {"count": SMALL_POSTS, "crowd": SMALL_CROWD} if arguments.small else {}
     began = time.monotonic()
-    with closing(board), terminal.progress() as progress:
-        task = progress.add_task("writing the sample data", total=None)
-        try:
-            people = list(log_in(layout, *names(), sample=True))
-            (staff,) = log_in(layout, STAFF, staff=True, sample=True)
-            history = generate(people, staff, board.boards(), datetime.now(ZONE), **sizes)
-        except (Refused, NoResponse) as error:
-            raise CliError(f"seeding stopped: {error}") from error
-        import_records(layout, {"articles": history.articles, "comments": history.comments, "views": history.views})
-        count = f"{len(people)} people, {len(history.articles)} posts, {len(history.comments)} comments, {history.likes} likes"
-        try:
-            wait_shown(layout, board, history, lambda text: progress.update(task, description=text))
-        except (CliError, Refused, NoResponse) as error:
-            raise CliError(
-                f"{count} are written, but not all are shown yet: {error}. "
-                f"Do not seed again: they appear when the services have caught up; see {PROGRAM} status"
-            ) from error
-    terminal.say(f"seeded {count} in {time.monotonic() - began:.1f} s")
+    try:
+        with closing(Board.of(layout)) as board, terminal.progress() as progress:
+            summary = _seed(layout, board, posts, progress)
+    except KeyboardInterrupt:
+        terminal.say(f"interrupted; what is already written stays, and {PROGRAM} groups shows how much of it is unread")
+        raise
+    terminal.say(f"seeded {summary} in {time.monotonic() - began:.1f} s")
     return 0
+
+
+def _seed(layout: Layout, board: Board, posts: int, progress: Progress) -> str:
+    """Write the data, wait until it is shown, and return a summary of it. Raises CliError."""
+    task = progress.add_task(WRITING, total=None)
+
+    def show(text: str) -> None:
+        progress.update(task, description=text)
+
+    try:
+        people = list(log_in(layout, *names(), sample=True))
+        (staff,) = log_in(layout, STAFF, staff=True, sample=True)
+        boards = board.boards()
+    except (Refused, NoResponse) as error:
+        raise CliError(f"seeding stopped: {error}") from error
+
+    def sample() -> History:
+        crowd = SMALL_CROWD if posts < POSTS else CROWD
+        return generate(people, staff, boards, datetime.now(ZONE), count=min(posts, POSTS), crowd=crowd)
+
+    comments = 0
+    if posts > POSTS:
+        comments = import_copies(layout, Copies(sample(), posts - POSTS), progress, show)
+        show(WRITING)
+    history = sample()  # This is dated after the copies are written, because a new day may have begun meanwhile.
+    comments += len(history.comments)
+    # The posts come first, so that an interruption leaves no comment or view without its post.
+    import_records(layout, {"articles": history.articles})
+    import_records(layout, {"comments": history.comments, "views": history.views})
+    summary = f"{len(people)} people, {posts} posts, {comments} comments, {history.likes} likes"
+    try:
+        wait_shown(layout, board, history, show)
+    except (CliError, Refused, NoResponse) as error:
+        raise CliError(
+            f"{summary} are written, but not all are shown yet: {error}. "
+            f"Do not seed again: they appear when the services have caught up; see {PROGRAM} status"
+        ) from error
+    return summary
 
 
 def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:

@@ -6,7 +6,7 @@ A template's `kind` is a board's slug, or what a comment responds to. `chosen` r
 
 import random
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from board_cli.sample.texts import Template, chosen, comments, posts
@@ -14,6 +14,7 @@ from board_cli.sample.texts import Template, chosen, comments, posts
 SEED = 20240101
 POSTS = 400
 DAYS = 10
+TODAY_POSTS = 10  # At least this many posts are of today, which fills today's popular list.
 TRIES = 60  # A title template has random alternatives, and expanding it this many times finds nearly all its titles.
 CROWDED, CROWD = "lunch", 500  # The "crowded" post gets a very long thread: the kind of its comment templates, and their number.
 CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # "What did you have for lunch? Leave a note"
@@ -50,7 +51,12 @@ def generate(
     """Generate the data. `people`, `staff`: user ids; `boards`: slug -> id; `now`: in the users' time zone."""
     rng = random.Random(SEED)
     history = History([], [], [])
-    times = sorted(_time(rng, now) for _ in range(count))
+    zone = now.tzinfo
+    # Python adds durations to the wall clock, which jumps with daylight saving time unless the offset is fixed.
+    now = now.astimezone(timezone(now.utcoffset() or timedelta()))
+    today = _times_of_today(now, min(count, TODAY_POSTS))
+    earlier = [_time(rng, now) for _ in range(count - len(today))]
+    times = sorted(earlier + today)
     for time, (template, title) in zip(times, _titles(rng, count), strict=True):
         article: Record = {
             "id": _id(time, rng),
@@ -74,7 +80,8 @@ def generate(
         thread = _thread(article, kind, comment_times, people, rng)
         history.comments.extend(thread)
         participants = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
-        history.views.extend(_views(article["id"], time, now, len(participants) + int(fame * rng.uniform(*SILENT)), rng))
+        readers = len(participants) + int(fame * rng.uniform(*SILENT))
+        history.views.extend(_views(article["id"], time.astimezone(zone), now, readers, rng))
     return history
 
 
@@ -115,8 +122,10 @@ def _thread(article: Record, kind: str, times: list[datetime], people: list[str]
         if parent is not None and depths[parent["id"]] >= DEPTH_MAX:
             parent = None
         text = _comment("reply" if parent is not None else kind, language, used, rng)
+        previous = thread[-1] if thread else article
+        comment_id = max(int(_id(time, rng)), int(previous["id"]) + 1)  # Ids also grow within one millisecond.
         comment: Record = {
-            "id": _id(time, rng),
+            "id": str(comment_id),
             "article_id": article["id"],
             "parent_id": parent["id"] if parent is not None else None,
             "content": text,
@@ -147,6 +156,16 @@ def _time(rng: random.Random, now: datetime) -> datetime:
         time = now - timedelta(seconds=rng.uniform(60, DAYS * 24 * 3600))
         if rng.random() * max(HOURS) < HOURS[time.hour]:  # Rejection sampling.
             return time.replace(microsecond=time.microsecond // 1000 * 1000)  # Whole milliseconds, as in the ids.
+
+
+def _times_of_today(now: datetime, count: int) -> list[datetime]:
+    """Spread times evenly over the part of the current quarter of an hour that has passed.
+
+    The board may have been started with another zone than this command, but in every zone a day begins on a quarter of an hour.
+    """
+    begin = now.replace(minute=now.minute // 15 * 15, second=0, microsecond=0)
+    step_ms = (now - begin) // timedelta(milliseconds=1) // (count + 1)
+    return [begin + timedelta(milliseconds=number * step_ms) for number in range(1, count + 1)]
 
 
 def _later(begin: datetime, now: datetime, rng: random.Random) -> datetime:
