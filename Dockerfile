@@ -22,6 +22,12 @@ COPY broker broker
 RUN pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
     pip uninstall --quiet --yes pdm-backend pip
 
+# Only docker-compose.yml runs these.
+FROM runtime AS scripts
+COPY deploy/compose/scripts /opt/board/scripts
+COPY cli/src/board_cli/processes/container_parent.py /opt/board/
+RUN sed -i 's/\r$//' /opt/board/scripts/* && chmod -R 755 /opt/board
+
 # It has the scripts of apache/kafka and confluentinc/cp-kafka that Testcontainers calls and edits (ADR 0105).
 FROM runtime AS broker
 COPY broker/docker /etc/kafka/docker
@@ -37,14 +43,19 @@ RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bas
         server-start share-groups storage topics transactions; \
     do ln -s "$PWD/tool" "/usr/bin/kafka-$name" && ln -s "$PWD/tool" "/opt/kafka/bin/kafka-$name.sh"; done
 COPY --from=broker-build /opt/venv /opt/venv
-# Only docker-compose.yml runs this (ADR 0131).
-COPY cli/src/board_cli/processes/container_parent.py /opt/board/
+COPY --from=scripts /opt/board /opt/board
 # Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
 ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
 EXPOSE 9092
 USER board
 ENTRYPOINT ["/etc/kafka/docker/entrypoint"]
 CMD ["/etc/kafka/docker/run"]
+
+# Brokers and Valkey depend on this container, so its image has nothing of services/.
+FROM broker AS secrets
+USER root
+RUN install -d -o board /keys/private /brokers/broker-1
+COPY cli/src/board_cli /app/board_cli
 
 # The whole board as one wheel, and the list of what it needs from others, with all extras.
 FROM base AS wheel
@@ -78,10 +89,13 @@ RUN pip install --quiet --no-index --no-deps /wheel/*.whl && \
     install -d -o board /keys/public /keys/private /data /data/ledger /drill-key /brokers/broker-1 /brokers/broker-4
 
 FROM code AS service
+# Packages that only development needs; docker-compose.dev.yml names them.
+ARG TOOLS=""
+RUN [ -z "$TOOLS" ] || pip install --quiet -c constraints.txt $TOOLS
 ARG MEMBER
 WORKDIR /app/services/${MEMBER}
-COPY services/${MEMBER}/manage.py ./
-COPY cli/src/board_cli/processes/container_parent.py /opt/board/
+COPY --chown=board services/${MEMBER}/manage.py ./
+COPY --from=scripts /opt/board /opt/board
 USER board
 ENTRYPOINT ["python3", "manage.py"]
 CMD ["web", "--host", "0.0.0.0", "--port", "8000"]
