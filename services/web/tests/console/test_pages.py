@@ -262,6 +262,26 @@ def test_journey_explains_why_a_posts_record_is_not_found(
     assert expected in guest.get(f"/console/journey/{services.article(at=post_time, id='555')['id']}").text
 
 
+@pytest.mark.parametrize(
+    ("post_age", "event_age", "has_durations"),
+    [(51_228, 0, False), (51_228, None, False), (30, None, False), (0, 0, True), (600, 600, True)],
+    ids=["imported", "imported and pruned", "recent sample", "new", "waited in the outbox"],
+)
+@pytest.mark.full
+def test_journey_shows_durations_only_from_a_measured_time_of_saving(
+    post_age: int, event_age: int | None, has_durations: bool, log: Any, guest: Visitor, services: BoardServices
+) -> None:
+    """Ages are in seconds, and None means that the outbox has no event of the post."""
+    now = datetime.now(UTC)
+    article = services.article(at=now - timedelta(seconds=post_age), id=str(next(UNUSED_IDS)))
+    if event_age is not None:
+        services.events = [{"created_at": format_time(now - timedelta(seconds=event_age)), "sent_at": format_time(now)}]
+    offset = log.write("article-topic", History(article["id"]).create())
+    page = guest.get(f"/console/journey/{article['id']}?steps")
+    assert f"첫 이벤트: article-topic-0, 오프셋 {offset}" in page.text  # Korean: "first event", "offset"
+    assert bool(re.search(r'class="elapsed">\d', page.html)) == has_durations
+
+
 def test_journey_says_when_the_records_partition_has_no_leader(
     log: Any, override_cluster: Override, guest: Visitor, services: BoardServices
 ) -> None:

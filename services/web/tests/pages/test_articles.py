@@ -31,8 +31,8 @@ def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(g
     thread = re.sub(r">\s+<", "><", page.html)
     # The reply is nested in its parent's list item.
     assert re.search(rf'<li id="c{first["id"]}">.*<ol><li id="c\d+">.*답글.*</li></ol></details></li>', thread, re.DOTALL)
-    # Korean: "topic, partition, offset", "this post's journey"
-    assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이벤트 추적" in page.text
+    # Korean: "topic, partition, latest event's offset", "this post's journey"
+    assert "토픽 article-topic 파티션 1 최근 이벤트의 오프셋 4211" in page.text and "이벤트 추적" in page.text
     # An event that is still in flight has no offset yet, but it has a journey page.
     services.now.asked_for.add(article["id"])
     page = guest.get(f"/a/{article['id']}")

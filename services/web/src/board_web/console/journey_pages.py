@@ -68,8 +68,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     creation = _creation(article, outbox)
     records = None
     if partition is not None:
-        began_ms = _ms(creation["created_at"]) - SKEW_MS
-        records = ask_leader(newest.cluster, partition, lambda connection: _find(connection, partition, article_id, began_ms))
+        starts_ms = _search_starts(creation, outbox)
+        records = ask_leader(newest.cluster, partition, lambda connection: _find(connection, partition, article_id, starts_ms))
     context = {
         "snapshot": snapshot,
         "article": article,
@@ -87,6 +87,15 @@ def _creation(article: Article, outbox: Outbox | None) -> OutboxEvent:
     if events and _ms(events[0]["created_at"]) - _ms(article["created_at"]) <= CREATION_MS:
         return events[0]
     return {"created_at": article["created_at"], "sent_at": None, "is_forgotten": True}
+
+
+def _search_starts(creation: OutboxEvent, outbox: Outbox | None) -> list[int]:
+    """Return the times from which to search the log for the creation record. Each search reads only a few megabytes."""
+    events = [creation]
+    if creation.get("is_forgotten") and outbox is not None:
+        # A sample or imported post reaches the log long after its date, and the outbox may still know when.
+        events = [*outbox["events"][:1], creation]
+    return [_ms(event["created_at"]) - SKEW_MS for event in events]
 
 
 def _ms(time: str) -> int:
@@ -109,11 +118,13 @@ async def _history(connection: Connection) -> list[Period]:
     return [period async for record in since(connection, (HISTORY_TOPIC, 0), 0) if (period := parse_period(record.value))]
 
 
-async def _find(connection: Connection, partition: Partition, article_id: int, began_ms: int) -> tuple[Record, ...]:
-    """Search the partition from `began_ms` on for the post's creation record. Return it in a tuple, or an empty tuple."""
+async def _find(connection: Connection, partition: Partition, article_id: int, starts_ms: list[int]) -> tuple[Record, ...]:
+    """Search the partition from each of these times on for the post's creation record. Return a tuple with it, or without."""
     address = partition.topic, partition.index
-    offset = await offset_at(connection, address, began_ms)
-    if offset is not None:
+    for start_ms in starts_ms:
+        offset = await offset_at(connection, address, start_ms)
+        if offset is None:
+            continue
         async for record in since(connection, address, offset):
             if record.key == str(article_id).encode() and _type(record) == article_types.CREATED:
                 return (record,)
@@ -132,11 +143,10 @@ def _steps(
     cluster: Cluster, partition: Partition | None, creation: OutboxEvent, records: tuple[Record, ...] | None
 ) -> Iterator[Step]:
     """Yield the steps up to the one at which the event is waiting. `records` is from `_find`, or None if no leader answers."""
-    written_ms = _ms(creation["created_at"])
-    yield Step("written", is_done=True, at_ms=written_ms)
+    yield Step("written", is_done=True, at_ms=_saved_ms(creation, records))
     if not records:
         if creation.get("is_forgotten") or creation["sent_at"]:
-            # The event was sent. Either no broker responded, a purge has deleted the record, or it is too old to be searched for.
+            # The event was sent. Either no broker responded, a purge or restore has replaced the record, or it is out of reach.
             why_missing = "cut" if partition is not None and partition.log_start else ""  # "cut": the log's start was deleted.
             yield Step("sent", is_done=None, why="no-answer" if records is None else why_missing)
         else:
@@ -154,6 +164,20 @@ def _steps(
             why = "" if is_done else ("stopped" if group.member_count == 0 else "behind")
             at_ms = _read_ms(name, (partition.topic, partition.index), record.offset, record.timestamp) if is_done else None
             yield Step("group", is_done=is_done, at_ms=at_ms, why=why, group=name, lag=position.lag)
+
+
+def _saved_ms(creation: OutboxEvent, records: tuple[Record, ...] | None) -> int | None:
+    """Return when the post was saved, from which the durations of the steps are counted, or None if that is unknown.
+
+    Without the outbox's row there is only the post's date. A sample or imported post was not saved then, so the date counts only
+    if the record's timestamp confirms it.
+    """
+    created_ms = _ms(creation["created_at"])
+    if not creation.get("is_forgotten"):
+        return created_ms
+    if records and abs(records[0].timestamp - created_ms) <= SKEW_MS:
+        return created_ms
+    return None
 
 
 def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Position | None:
