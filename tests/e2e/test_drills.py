@@ -93,6 +93,9 @@ def check_drill(board: EmbeddedBoard, name: str) -> None:
     if DRILLS[name].claim is not None:
         assert run.outcome["answer"] == DRILLS[name].claim, run
     assert facts.items() >= EXACT.get(name, {}).items(), run
+    if name == "worker-dies":
+        events = [event for step in run.steps for event in step.get("events", ())]
+        assert [event["label"]["en"] for event in events if event["lane"] == "read_committed"] == ["nothing", "x", "A B C"]
     if "silence_seconds" in facts:  # the drill kept posting during its fault; "taken" counts the accepted posts
         assert facts["taken"] > 0 and (facts["refused"], facts["lost"]) == (0, 0), run
 

@@ -9,6 +9,7 @@ from board_cli.clients.api import NoResponse
 from board_cli.deployment.layout import Layout
 from board_cli.drills.drill import TOPIC, Drill, Facts
 from board_cli.drills.picture import Picture
+from board_cli.drills.report import Report
 from board_cli.drills.tail import Record
 from board_cli.drills.view import ClusterView
 from board_lessons.events import Event
@@ -98,9 +99,11 @@ class FakeDrill(Drill):
     """
 
     posts_left: int | None = 0
+    writes_posts = True
 
     def __init__(self, *snapshots: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
         self.layout = Layout(data)
+        self._report_file = Report(data / "report")  # Only its clock is used.
         self.replicas = 3
         self.reported: list[str] = []
         self.done: list[str] = []

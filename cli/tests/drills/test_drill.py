@@ -5,6 +5,7 @@ sleeping processes by name, and `became` waits until one is stopped or continued
 in order; `snapshot(leader, isr)` builds one, and its `controller` is (id, epoch).
 """
 
+import json
 import os
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State
 from board_cli.drills import drill as drills
-from board_cli.drills import journal, processes
+from board_cli.drills import journal, processes, report, texts
 from board_cli.drills.drill import Drill
 from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.journal import Journal
@@ -30,6 +31,26 @@ from .fakes import FakeView, snapshot
 def drill(tmp_path: Path) -> Drill:
     lock = DrillLock(lock=None, journal=Journal(tmp_path / "journal"), report=Report(tmp_path / "report"))  # type: ignore[arg-type]
     return Drill(Layout(tmp_path), Terminal(), "en", lock)
+
+
+def test_slow_check_does_not_lengthen_the_wait_that_is_drawn(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 0.0
+    monkeypatch.setattr(report, "time", SimpleNamespace(monotonic=lambda: now, time=lambda: now))
+    drill = Drill(Layout(tmp_path), Terminal(), "en", SimpleNamespace(journal=None, report=Report(tmp_path / "report")))
+    now = 8.4
+    with drill.at_this_moment():
+        now = 9.5
+        drill.report(texts.ACKNOWLEDGED, acks="all", seconds=8.4)
+    drill.report(texts.IN_SYNC)
+    step, drawn, later_step = map(json.loads, (tmp_path / "report").read_text().splitlines())
+    assert [step["seconds"], drawn["events"][-1]["seconds"], later_step["seconds"]] == [8.4, 8.4, 9.5]
+
+
+@pytest.mark.parametrize(("topic", "has_note"), [("article-topic", True), ("playground", False)])
+def test_caption_says_that_posts_of_all_partitions_are_counted(drill: Drill, topic: str, has_note: bool) -> None:
+    drill.view = FakeView([snapshot(1)], drill.report)
+    drill.draw_roles(topic)
+    assert ("counted in all partitions" in drill.picture.chart.en) == has_note
 
 
 @pytest.mark.parametrize("raises", [False, True])

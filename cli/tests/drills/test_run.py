@@ -43,6 +43,14 @@ def test_cluster_is_in_sync_before_and_after_the_drill() -> None:
     ]
 
 
+def test_drill_without_posts_does_not_wait_for_the_boards_groups(monkeypatch: pytest.MonkeyPatch) -> None:
+    drill = FakeDrill(snapshot(1))
+    drill.writes_posts = False
+    monkeypatch.setattr(drill.view, "watch_lag", lambda seconds: pytest.fail("it has waited"))
+    run.measure("acks", drill)
+    assert drill.reported[-1] == "every replica is in sync"
+
+
 def test_cluster_that_does_not_recover_raises_an_error() -> None:
     with pytest.raises(CliError, match="it is not so that every replica is in the ISR"):
         run.measure("acks", FakeDrill(snapshot(1), snapshot(1), BROKEN))

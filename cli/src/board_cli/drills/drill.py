@@ -81,16 +81,22 @@ class Drill:
 
     def report(self, text: Text, **values: object) -> None:
         """Print one step with its time, and add it and its events to the report that the web pages read."""
-        self._terminal.say(f"{time.monotonic() - self._began:6.1f} s  {text.of(self._language, **values)}")
+        seconds = self._report_file.now() - self._began
+        self._terminal.say(f"{seconds:6.1f} s  {text.of(self._language, **values)}")
         self._report_file.step(text, **values)
         self.picture.draw(*step_events.of_step(text, values))
         is_fault = text in (texts.KILL, texts.TERMINATE, texts.SUSPEND)
         if is_fault and (broker_id := step_events.broker_id_of(values["name"])) is not None:
             self.view.expect_failure(broker_id)
 
+    def at_this_moment(self) -> AbstractContextManager[None]:
+        """Date all that the block reports at its start. This is for slow checks of what has already happened."""
+        return self._report_file.stopped_clock()
+
     def draw_roles(self, topic: str, partition: int = 0) -> None:
         """Begin a timeline with a lane for each broker, which shows its role in this partition."""
-        chart = labels.filled(labels.ROLES_IN, partition=f"{topic}-{partition}")
+        caption = labels.ROLES_AND_POSTS if topic == TOPIC else labels.ROLES_IN  # A post's id decides its partition.
+        chart = labels.filled(caption, partition=f"{topic}-{partition}")
         self.picture.follow(observers.roles(topic, partition), observers.offline, chart=chart)
         self.view.snapshot()
 
@@ -103,6 +109,11 @@ class Drill:
     def people(self, count: int = 1) -> People:
         self._people = People(self.layout, count)
         return self._people
+
+    @property
+    def writes_posts(self) -> bool:
+        """Whether the drill has written on the board, and so has given the board's consumer groups something to read."""
+        return self._people is not None
 
     def delete_posts(self) -> int:
         """Delete the posts of this drill and of earlier ones, and return their number."""

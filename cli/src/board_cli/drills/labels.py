@@ -15,6 +15,11 @@ def plain(value: object) -> Text:
 
 # Captions.
 ROLES_IN = Text("{partition} 파티션에서 각 브로커가 맡은 역할", "Each broker's role in the partition {partition}")
+ROLES_AND_POSTS = Text(
+    "{partition} 파티션에서 각 브로커가 맡은 역할. 글 수는 모든 파티션의 합이라서, 이 파티션이 멈춘 동안에도 늘 수 있습니다.",
+    "Each broker's role in the partition {partition}. Posts are counted in all partitions, "
+    "so some can arrive while this one is stalled.",
+)
 CONTROLLERS = Text("브로커마다 컨트롤러가 하나씩 함께 실행됩니다", "Each broker also runs a controller")
 REPLICAS_OF_BOARD = Text("각 브로커에 있는 게시판 토픽의 복제본", "The replicas of the board's topics on each broker")
 GROUP_WITH = Text("group.protocol={protocol} 그룹", "The group with group.protocol={protocol}")

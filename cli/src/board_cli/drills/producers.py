@@ -156,9 +156,12 @@ def acks(drill: Drill) -> Outcome:
             elif name == "0":
                 drill.report(texts.NOT_WAITED)
             else:
-                if seconds > AT_ONCE_SECONDS:  # Report the ISR change before the acknowledgement that waited for it.
-                    has_left = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, follower), SHORT_SECONDS) is not None
-                drill.report(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
+                # A snapshot waits for the suspended broker until its timeout, which must not be drawn as part of the write.
+                with drill.at_this_moment():
+                    if seconds > AT_ONCE_SECONDS:  # Report the ISR change before the acknowledgement that waited for it.
+                        shrunk = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, follower), SHORT_SECONDS)
+                        has_left = shrunk is not None
+                    drill.report(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
     facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in durations.items() if seconds is not None}
     answer = answered_at_once(durations)
     # The lesson holds only if acks=all was acknowledged after the follower left the ISR; otherwise it waited for something else.

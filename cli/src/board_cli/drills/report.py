@@ -7,7 +7,7 @@ import contextlib
 import json
 import secrets
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -45,18 +45,32 @@ class Report:
         self._path = path
         self._began = time.monotonic()
         self._steps = self._events = 0
+        self._stopped_at: float | None = None
+
+    def now(self) -> float:
+        """Return the time that new steps and events get, by time.monotonic()."""
+        return time.monotonic() if self._stopped_at is None else self._stopped_at
+
+    @contextlib.contextmanager
+    def stopped_clock(self) -> Iterator[None]:
+        """Keep `now` constant during the block, in which no event may have a time of its own."""
+        self._stopped_at = time.monotonic()
+        try:
+            yield
+        finally:
+            self._stopped_at = None
 
     def step(self, text: Text, **values: object) -> None:
         self._steps += 1
         if self._steps <= STEPS_MAX:
-            seconds = round(time.monotonic() - self._began, 1)
+            seconds = round(self.now() - self._began, 1)
             self._add({"seconds": seconds} | {language: text.of(language, **values) for language in LANGUAGES})
 
     def draw(self, events: Sequence[Event]) -> None:
         """Append the events of one moment, all or none of them."""
         self._events += len(events)
         if events and self._events <= EVENTS_MAX:
-            seconds, now = time.monotonic() - self._began, time.time()
+            seconds, now = self.now() - self._began, time.time()
             self._add({"events": [_fields(event, seconds - now + (event.at or now)) for event in events]})
 
     def finish(self, outcome: dict[str, Any]) -> None:

@@ -63,8 +63,11 @@ def _measure(name: str, drill: Drill) -> Outcome:
         raise CliError(f"it could not be measured: {error}") from error
     drill.in_sync()
     outcome = replace(outcome, facts={**outcome.facts, **_clean_up(drill)})
-    drill.view.watch_lag(BACK_SECONDS)  # Waits until the consumer groups have caught up.
-    drill.report(texts.BACK)  # Tells the user that the cluster is healthy again.
+    if drill.writes_posts:
+        drill.view.watch_lag(BACK_SECONDS)  # Waits until the consumer groups have caught up.
+        drill.report(texts.BACK)
+    else:
+        drill.report(texts.IN_SYNC)  # Any lag of the board's groups comes from other work, such as `seed`.
     return outcome
 
 

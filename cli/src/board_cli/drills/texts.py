@@ -28,6 +28,7 @@ LOOK = Text(
     "살펴볼 수 있도록 {seconds:.0f}초 동안 이대로 둡니다", "waiting for {seconds:.0f} s, so that you can look at this state"
 )
 LAG = Text("컨슈머 그룹들이 아직 읽지 않은 레코드가 {lag}개 있습니다", "records that the groups have not read yet: {lag}")
+IN_SYNC = Text("모든 복제본이 동기화되어 있습니다", "every replica is in sync")
 BACK = Text(
     "모든 복제본이 동기화되었고, 컨슈머 그룹들도 밀린 레코드를 다 읽었습니다",
     "every replica is in sync, and the consumer groups have caught up",
@@ -196,7 +197,7 @@ STABLE = Text(
     "끝 오프셋은 {end}이고, read_committed가 읽을 수 있는 한계(LSO)는 {stable}입니다",
     "the end offset is {end}, and read_committed may read up to {stable} (the last stable offset)",
 )
-READER_SAW = Text("{isolation} 컨슈머가 읽은 레코드: {values}", "a consumer with {isolation} read: {values}")
+READER_SAW = Text("{isolation} 컨슈머가 새로 읽은 레코드: {values}", "new records for the {isolation} consumer: {values}")
 
 # Tasks.
 WORKERS_START = Text("{queue} 큐를 읽는 Celery 워커 두 개를 시작합니다", "starting two Celery workers on the queue {queue}")

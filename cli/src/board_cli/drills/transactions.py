@@ -37,6 +37,9 @@ class Seen:
     committed: tuple[str, ...]
 
 
+_NOTHING_SEEN = Seen(0, 0, (), ())
+
+
 def worker_dies(drill: Drill) -> Outcome:
     """Read the partition while the transaction is open, after its abort, and after the successor's commit."""
     servers = drill.layout.bootstrap_servers
@@ -52,11 +55,13 @@ def worker_dies(drill: Drill) -> Outcome:
         drill.report(texts.WORKER_REPLACED)
         successor = worker.take_over(servers)  # Fences the dead worker, which aborts its transaction.
         drill.picture.draw(Event(ORDERS_LOG, Kind.WAITING), Event(ORDERS_LOG, Kind.NOTE, labels.ABORTED))
-        _observe(drill, place, first_offset, end=while_open.end + 1)  # The abort marker takes one offset.
+        # The abort marker takes one offset.
+        after_abort = _observe(drill, place, first_offset, end=while_open.end + 1, before=while_open)
         retry_offset = worker.write_orders(successor, topic)
         successor.commit_transaction(worker.TIMEOUT_SECONDS)
     drill.report(texts.ORDERS_COMMITTED, orders=" ".join(worker.ORDERS))
-    in_the_end = _observe(drill, place, first_offset, end=retry_offset + len(worker.ORDERS) + 1)  # Plus the commit marker.
+    final_end = retry_offset + len(worker.ORDERS) + 1  # Plus the commit marker.
+    in_the_end = _observe(drill, place, first_offset, end=final_end, before=after_abort)
     return judge(first_offset, while_open, in_the_end)
 
 
@@ -103,7 +108,7 @@ def _write_and_die(drill: Drill, topic: str) -> int:
     return int(line)
 
 
-def _observe(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
+def _observe(drill: Drill, place: Place, first: int, *, end: int, before: Seen = _NOTHING_SEEN) -> Seen:
     """Wait until the log has reached `end`, because markers are written asynchronously. Then read it with both isolations."""
 
     def has_reached(snapshot: Cluster) -> bool:
@@ -113,18 +118,22 @@ def _observe(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
     partition = drill.view.watch(has_reached, SHORT_SECONDS, f"{place[0]} has reached offset {end}").partitions[place]
     assert partition.last_stable is not None and partition.log_end is not None
     drill.report(texts.STABLE, stable=partition.last_stable, end=partition.log_end)
-    uncommitted, committed = (_read(drill, place, first, isolation) for isolation in ("read_uncommitted", "read_committed"))
+    uncommitted = _read(drill, place, first, "read_uncommitted", known=len(before.uncommitted))
+    committed = _read(drill, place, first, "read_committed", known=len(before.committed))
     drill.linger()  # Pauses if a user follows the drill on a web page.
     return Seen(partition.last_stable, partition.log_end, uncommitted, committed)
 
 
-def _read(drill: Drill, place: Place, first: int, isolation: str) -> tuple[str, ...]:
-    """Read the values from offset `first` on. With read_committed, the partition ends at the last stable offset."""
+def _read(drill: Drill, place: Place, first: int, isolation: str, *, known: int) -> tuple[str, ...]:
+    """Read the values from offset `first` on. With read_committed, the partition ends at the last stable offset.
+
+    The first `known` values are not reported again, because they would look like duplicates.
+    """
     with Tail(drill.layout.bootstrap_servers, {place: first}, isolation=isolation) as tail:
         if not tail.read_to_the_end(SHORT_SECONDS):
             raise CliError(f"{place[0]} cannot be read within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     values = tuple(record.value.decode(errors="replace") for record in tail.records)
-    drill.report(texts.READER_SAW, isolation=isolation, values=_listed(values))
+    drill.report(texts.READER_SAW, isolation=isolation, values=_listed(values[known:]))
     return values
 
 

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_web.learn.templatetags.learn import breakable
 from board_web.learn.timeline import Mark, Timeline, timelines
 
 
@@ -53,6 +54,10 @@ def test_each_caption_has_its_timeline_in_which_producers_come_first() -> None:
     )
     assert [name for _, name in first.lanes] == ["z", "1"] and [row.seconds for row in first.rows] == [1, 2]
     assert (first.caption, second.caption) == ("", "second")
+
+
+def test_name_keeps_its_number_and_stays_text() -> None:
+    assert breakable("<b>article-topic-0") == '&lt;b&gt;article-<span class="numbered">topic-0</span>'
 
 
 def test_steps_without_known_events_have_no_timeline() -> None:

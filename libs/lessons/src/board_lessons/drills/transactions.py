@@ -28,10 +28,12 @@ DRILLS = (
             "writes orders to a topic.",
         ),
         question=Text(
-            "워커가 트랜잭션으로 주문 A, B, C를 쓰고, 커밋하기 전에 죽습니다. 새 워커가 같은 주문을 다시 쓰고 커밋합니다. "
+            "워커가 트랜잭션으로 주문 A, B, C를 쓰고, 커밋하기 전에 죽습니다. 다른 프로듀서가 주문이 아닌 레코드 x를 트랜잭션 "
+            "없이 씁니다. 새 워커가 같은 주문을 다시 쓰고 커밋합니다. "
             "isolation.level=read_committed인 컨슈머는 주문을 몇 개 읽을까요?",
-            "A worker writes the orders A, B and C in a transaction, and dies before it commits. A new worker writes them again "
-            "and commits. How many orders does a consumer with isolation.level=read_committed read?",
+            "A worker writes the orders A, B and C in a transaction, and dies before it commits. Another producer writes x, "
+            "which is not an order, without a transaction. A new worker writes the orders again and commits. "
+            "How many orders does a consumer with isolation.level=read_committed read?",
         ),
         answers=(
             Text("여섯 개: 로그에 있는 것 모두", "Six: all that are in the log"),
@@ -43,11 +45,11 @@ DRILLS = (
         seconds=20,
         why=Text(
             "새 워커가 시작하자 죽은 워커의 트랜잭션이 중단되었습니다. 중단된 레코드는 로그에 남지만 read_committed는 "
-            "건너뛰므로, 주문을 한 번씩만 읽었습니다. 트랜잭션이 열려 있는 동안에는 그 첫 레코드, 곧 마지막 안정 "
-            "오프셋(LSO)에서 기다렸습니다.",
+            "건너뛰므로, x와 세 주문을 한 번씩만 읽었습니다. 트랜잭션이 열려 있는 동안에는 그 첫 레코드, 곧 마지막 안정 "
+            "오프셋(LSO)에서 기다렸고, 그 뒤의 x도 읽지 못했습니다.",
             "When the new worker started, the dead worker's transaction was aborted. Aborted records stay in the log, but "
-            "read_committed skips them, so it read each order once. While the transaction was open, it waited at its first "
-            "record, the last stable offset (LSO).",
+            "read_committed skips them, so it read x and then each order once. While the transaction was open, it waited at "
+            "its first record, the last stable offset (LSO), which held back x too.",
         ),
         details=Text(
             "LSO 뒤에 있는 레코드는 트랜잭션 없이 쓴 x라도 기다려야 합니다. 브로커는 transactional.id가 같은 것을 보고 새 "

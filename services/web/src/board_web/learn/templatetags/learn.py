@@ -1,5 +1,6 @@
 """Template filters that show the Korean or English texts of the Kafka lessons and of their drills (failure experiments)."""
 
+import re
 from typing import Any
 
 from board_lessons.facts import cleaning_up, results
@@ -12,6 +13,7 @@ from django.utils.translation import get_language
 from board_web.pages.templatetags.board import as_called
 
 register = template.Library()
+_NUMBERED_NAME = re.compile(r"\w+-\d+")  # For example consumer-4, or the end of article-topic-0.
 
 
 @register.filter
@@ -45,5 +47,6 @@ def path(text: str) -> SafeString:
 
 @register.filter
 def breakable(name: str) -> SafeString:
-    """Escape a name in a timeline, and allow a line break after each underscore and dot."""
-    return mark_safe(escape(name).replace("_", "_<wbr>").replace(".", ".<wbr>"))  # noqa: S308 - escaped first
+    """Escape a name in a timeline, and allow a line break after each underscore and dot, but not before its number."""
+    html = escape(name).replace("_", "_<wbr>").replace(".", ".<wbr>")
+    return mark_safe(_NUMBERED_NAME.sub(r'<span class="numbered">\g<0></span>', html))  # noqa: S308 - escaped first
