@@ -330,7 +330,7 @@ class BoardServices:
             for rank, article in enumerate(best, 1)
             if article["like_count"] or article["comment_count"]
         ]
-        return {"date": "2026-12-17", "items": items}
+        return {"date": "2026-12-17", "items": items, "weights": {"like": 3, "comment": 2, "view": 1}}
 
     def _shown(self, article: Json) -> Json:
         state = self.projected

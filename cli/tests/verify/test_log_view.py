@@ -18,6 +18,7 @@ from board_cli.verify import log_view
 from board_cli.verify.log_view import LogView, read_log
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
+from popular import scoring
 from tinykraft.testing import BrokerThread
 from transacting import Transacting
 
@@ -123,3 +124,16 @@ def test_unreachable_broker_is_reported(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(log_view, "TIMEOUT_SECONDS", 0.5)
     with pytest.raises(CliError, match=r"the broker at 127.0.0.1:1 does not answer"):
         read_log("127.0.0.1:1")
+
+
+def test_popular_list_follows_a_changed_formula(monkeypatch: pytest.MonkeyPatch) -> None:
+    view = view_of(created("1"), likes(5, 1), created("2"), comments(1, 1, subject="2"))
+    assert view.popular(DAY, 10) == [("1", 15), ("2", 2)]
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, views: comments / 2 - likes)
+    assert view.popular(DAY, 10) == [("2", 0.5)]
+
+
+def test_formula_that_fails_is_named_with_its_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, views: likes / views)
+    with pytest.raises(CliError, match=r"5 likes, 0 comments and 0 views: division by zero; correct it in .*scoring\.py"):
+        view_of(created(), likes(5, 1)).popular(DAY, 10)

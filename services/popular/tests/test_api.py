@@ -12,6 +12,8 @@ from django.test import Client
 from event_histories import History
 from popular import selectors
 
+WEIGHTS = {"like": 3, "comment": 2, "view": 1}
+
 
 @pytest.fixture
 def web(monkeypatch: pytest.MonkeyPatch) -> Client:
@@ -33,6 +35,7 @@ def test_response_has_the_ranked_articles_of_the_requested_day(web: Client, feed
     assert response.status_code == 200
     assert response.json() == {
         "date": "2026-03-01",
+        "weights": WEIGHTS,
         "items": [
             {
                 "rank": 1,
@@ -58,7 +61,7 @@ def test_date_defaults_to_today(web: Client, feed) -> None:
 
 
 def test_a_day_without_points_is_empty(web: Client) -> None:
-    assert web.get("/v1/popular?date=2026-03-02").json() == {"date": "2026-03-02", "items": []}
+    assert web.get("/v1/popular?date=2026-03-02").json() == {"date": "2026-03-02", "items": [], "weights": WEIGHTS}
 
 
 @pytest.mark.parametrize("text", ["tomorrow", "", "2026-13-01", "2026-3-1"])

@@ -5,7 +5,7 @@ the file of acknowledged writes ("promises") that `./board load` keeps. The chec
 1. the owning services have every acknowledged write of the ledger
 2. read-view shows the owning services' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the owning services
-4. the popular lists equal those computed from the log, read again from its beginning
+4. the popular lists equal those computed from the log, read again from its beginning; only the score's formula is shared
 5. the search index has the owning services' articles and comments, and finds them
 6. each member has one notification for every cause (an event that should notify them) in the log, and no others
 7. the storage of uploads has the files of every picture
@@ -222,4 +222,6 @@ def _print(terminal: Terminal, findings: Findings) -> None:
         terminal.say(f"  differs: {text}")
     if len(texts) > DIFFERENCES_SHOWN_MAX:
         terminal.say(f"  … and {len(texts) - DIFFERENCES_SHOWN_MAX} more")
+    if any(text.startswith("popular,") for text in texts):
+        terminal.say(f"if you have changed the score, let popular run the new code, and run `{PROGRAM} manage popular rebuild`")
     terminal.say(f"{len(texts)} differences" if texts else "no difference")

@@ -66,10 +66,19 @@ class LogArticle:
         )
         return likes, comments, views
 
-    def score(self) -> int:
+    def score(self) -> float:
         """Return the score by which the list of popular articles ranks it, from the counts of the article's first day."""
+        # Imported here, so that a mistake in an edited formula breaks no other command that uses this module.
+        from popular import scoring  # noqa: PLC0415
+
+        if is_imported(self.article_id):
+            return 0
         likes, comments, views = self.first_day_counts()
-        return 0 if is_imported(self.article_id) else likes * 3 + comments * 2 + views
+        try:
+            return scoring.score(likes, comments, views)
+        except (ArithmeticError, ValueError) as error:
+            counts = f"{likes} likes, {comments} comments and {views} views"
+            raise CliError(f"the popular score fails for {counts}: {error}; correct it in {scoring.__file__}") from error
 
     @staticmethod
     def _at_end_of(counts: dict[date, Count], last: date) -> int:
@@ -135,7 +144,7 @@ class LogView:
     def _article(self, article_id: str) -> LogArticle:
         return self.articles.setdefault(article_id, LogArticle(article_id))
 
-    def popular(self, day: date, size: int) -> list[tuple[str, int]]:
+    def popular(self, day: date, size: int) -> list[tuple[str, float]]:
         """Return the article ids and scores of the day's list, best first. In a tie the newer id comes first."""
         scores = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
         return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]

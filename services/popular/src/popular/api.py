@@ -12,6 +12,7 @@ from rest_framework.views import APIView
 from servicekit.rest.fields import IdField
 
 from popular import selectors
+from popular.weights import find_weights
 
 DATE = OpenApiParameter("date", OpenApiTypes.DATE, description=f"One of the last {selectors.DAYS} days; default: today.")
 
@@ -28,9 +29,16 @@ class ItemOutput(serializers.Serializer[Any]):
     view_count = serializers.IntegerField()
 
 
+class WeightsOutput(serializers.Serializer[Any]):
+    like = serializers.FloatField()
+    comment = serializers.FloatField()
+    view = serializers.FloatField()
+
+
 class PopularOutput(serializers.Serializer[Any]):
     date = serializers.DateField()
     items = ItemOutput(many=True)
+    weights = WeightsOutput(allow_null=True, help_text="The points for each; null if the score is not a weighted sum.")
 
 
 class PopularView(APIView):
@@ -39,4 +47,6 @@ class PopularView(APIView):
     @extend_schema(parameters=[DATE], responses=PopularOutput)
     def get(self, request: Request) -> Response:
         day = selectors.parse_day(request.query_params.get("date"))
-        return Response({"date": day.isoformat(), "items": selectors.popular_list(day, scope_of(request))})
+        items = selectors.popular_list(day, scope_of(request))
+        weights = find_weights((item["like_count"], item["comment_count"], item["view_count"]) for item in items)
+        return Response({"date": day.isoformat(), "items": items, "weights": weights})

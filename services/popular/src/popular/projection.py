@@ -18,10 +18,11 @@ from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope
 from servicekit.ids import is_imported, made_at
 
+from popular import scoring
+
 # The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
 SHAPE = 5
 ARTICLE = "article"
-LIKE_POINTS, COMMENT_POINTS, VIEW_POINTS = 3, 2, 1
 NOTHING: dict[str, Any] = {"version": 0}  # Stands in for missing content.
 NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
 COUNTED = ("likes", "comments", "views")  # The parts of a document that hold counts.
@@ -108,9 +109,9 @@ def counts(document: Document) -> tuple[int, int, int]:
     return likes, comments, views
 
 
-def score(document: Document) -> int:
+def score(document: Document) -> float:
     likes, comments, views = counts(document)
-    return likes * LIKE_POINTS + comments * COMMENT_POINTS + views * VIEW_POINTS
+    return scoring.score(likes, comments, views)
 
 
 def is_shown(document: Document) -> bool:
@@ -134,7 +135,7 @@ def change(document: Document) -> Change:
     if content is None:
         return Change(document)
     points = score(document) if is_shown(document) and "imported" not in content else 0
-    return Change(document, {f"day:{content['day']}": points or None})
+    return Change(document, {f"day:{content['day']}": points if points > 0 else None})
 
 
 def make_projection() -> DocumentProjection:  # The setting PROJECTION names this function.

@@ -1,8 +1,8 @@
 """Maps the former names in this package to today's, so that old imports keep working. `tinykraft_wire.aliases` applies it.
 
 A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
-Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`, and
-`pages.views.articles.PAGES_SEARCHED_MAX`.
+Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`,
+`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, and `pages.views.articles.PAGES_SEARCHED_MAX`.
 """
 
 ALIASES = {

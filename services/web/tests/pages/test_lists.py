@@ -143,6 +143,26 @@ def test_guessable_urls_redirect_to_the_right_page(path: str, location: str, gue
     assert guest.get(path).location == location
 
 
+@pytest.mark.parametrize(
+    ("score", "weights", "points", "rule"),
+    [
+        (3000, {"like": 1000, "comment": 2, "view": 1}, "3,000점 = 3000+0+0", "좋아요 × 1000 + 댓글 × 2 + 조회 × 1"),
+        (3 * 0.1, {"like": 0.1, "comment": 2, "view": 0}, "0.30점 = 0.3+0+0", "좋아요 × 0.1 + 댓글 × 2 + 조회 × 0"),
+        (3**0.5, None, "1.73점", "좋아요, 댓글, 조회로 계산"),
+    ],
+)
+def test_popular_explains_a_changed_score(
+    score: float, weights: Any, points: str, rule: str, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services.article(like_count=3, like_version=3)
+    (item,) = services._popular()["items"]
+    monkeypatch.setattr(services, "_popular", lambda: {"items": [item | {"score": score}], "weights": weights})
+    text = guest.get("/popular").text
+    assert points in text
+    assert rule in text
+    assert ("점 =" in text) == (weights is not None)
+
+
 def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardServices) -> None:
     article = services.article(title="좋은 글", like_count=3, like_version=3)
     services.comment(article["id"])

@@ -35,6 +35,7 @@ from board_web.clients.schemas import (
     NewCommentCounts,
     Outbox,
     PopularArticle,
+    PopularList,
     SearchPage,
     ThreadPage,
 )
@@ -53,8 +54,13 @@ MACHINES = (DRILLS, "load")
 
 def popular(day: date | None = None) -> list[PopularArticle]:
     """Return the popular posts of a day, by default today."""
-    items: list[PopularArticle] = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body["items"]
-    return items
+    return popular_list(day)["items"]
+
+
+def popular_list(day: date | None) -> PopularList:
+    """Return the popular posts of a day together with the weights of their score."""
+    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body
+    return ranking
 
 
 def search(query: Json) -> SearchPage:

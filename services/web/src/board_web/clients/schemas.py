@@ -127,11 +127,22 @@ class PopularArticle(AddedByPages):
     board_id: str
     title: str
     writer_id: str | None
-    score: int
+    score: float
     like_count: int
     comment_count: int
     view_count: int
     sum: NotRequired[str]  # The view adds the score's terms, such as "6+2+40".
+
+
+class ScoreWeights(TypedDict):
+    like: float
+    comment: float
+    view: float
+
+
+class PopularList(TypedDict):
+    items: list[PopularArticle]
+    weights: NotRequired[ScoreWeights | None]  # None if the score is not a weighted sum. An older service does not send it.
 
 
 class MarkedText(TypedDict):

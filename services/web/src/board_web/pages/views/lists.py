@@ -24,7 +24,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
-from board_web.clients.schemas import Article, ArticlePage, Comment, PopularArticle
+from board_web.clients.schemas import Article, ArticlePage, Comment, PopularArticle, ScoreWeights
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
@@ -48,7 +48,7 @@ HOME_SORTS = {sort: SORTS[sort] for sort in (board.NEWEST, "active")}
 PERSON_ROWS = 20
 HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
-LIKE_POINTS, COMMENT_POINTS = 3, 2  # The weights that the popular service uses. A view is one point.
+LIKE_POINTS, COMMENT_POINTS = 3, 2  # Only for released programs. The score is defined in `popular.scoring`.
 NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 
 
@@ -310,10 +310,23 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
     if chosen_day not in days:
         raise Http404
-    items = _without(ids_blocked_by(user_of(request)), board.popular(chosen_day))
+    ranking = board.popular_list(chosen_day)
+    items = _without(ids_blocked_by(user_of(request)), ranking["items"])
     _add_names_and_boards(items)
-    for item in items:
-        points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
-        item["sum"] = "+".join(map(str, points))  # Shows how the score adds up.
-    context = {"items": items, "days": days, "shown": chosen_day, "today": today, "zone": settings.BOARD_ZONE}
+    weights = ranking.get("weights")
+    if weights is not None:
+        for item in items:
+            item["sum"] = _terms_of_score(item, weights)
+    context = {"items": items, "weights": weights, "days": days, "shown": chosen_day, "today": today, "zone": settings.BOARD_ZONE}
     return render(request, "pages/popular.html", context)
+
+
+def _terms_of_score(item: PopularArticle, weights: ScoreWeights) -> str:
+    """Show how the score adds up, such as "6+2+40"."""
+    terms = (
+        weights["like"] * item["like_count"],
+        weights["comment"] * item["comment_count"],
+        weights["view"] * item["view_count"],
+    )
+    signed_terms = "".join(f"{round(term, 2):+}" for term in terms)
+    return signed_terms.removeprefix("+")
