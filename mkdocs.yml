@@ -68,11 +68,13 @@ nav:
   - Learn:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
+      - Exercises: docs/exercises.md
       - Examples: docs/examples.md
       - Glossary: GLOSSARY.md
       - 한국어:
           - docs/getting-started.ko.md
           - docs/learn/README.ko.md
+          - docs/exercises.ko.md
           - docs/overview.ko.md
           - docs/tours/event.ko.md
           - docs/examples.ko.md
