@@ -1,0 +1,40 @@
+"""Checks the AsyncAPI document with the official parser, which is installed from npm."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_events import asyncapi
+
+PARSER = "@asyncapi/parser@3.6.6"
+TIMEOUT_SECONDS = 300
+# Prints the errors (severity 0) and warnings (1) for the document on standard input.
+VALIDATE = """
+const { Parser } = require("@asyncapi/parser");
+new Parser().validate(require("fs").readFileSync(0, "utf8")).then((found) => {
+  console.log(JSON.stringify(found.filter(({ severity }) => severity <= 1)));
+});
+"""
+
+
+def diagnostics(document: dict[str, Any], directory: Path) -> Any:
+    command = ["node", "--eval", VALIDATE]
+    return json.loads(
+        subprocess.check_output(command, input=json.dumps(document).encode(), cwd=directory, timeout=TIMEOUT_SECONDS)
+    )
+
+
+@pytest.mark.timeout(2 * TIMEOUT_SECONDS)
+def test_the_official_parser_accepts_the_document(tmp_path: Path) -> None:
+    if shutil.which("npm") is None:
+        pytest.skip("there is no Node.js; on Debian and Ubuntu: apt-get install nodejs npm")
+    install = ["npm", "install", "--ignore-scripts", "--no-audit", "--prefer-offline", f"--prefix={tmp_path}", PARSER]
+    subprocess.run(install, check=True, timeout=TIMEOUT_SECONDS)
+    document = asyncapi.document()
+    assert diagnostics(document, tmp_path) == []
+    # The parser does look inside the messages.
+    document["channels"]["user-topic"]["messages"]["user.created.v1"]["payload"]["type"] = "thing"
+    assert diagnostics(document, tmp_path) != []
