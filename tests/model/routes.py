@@ -273,7 +273,7 @@ CONSOLE = _routes(
     "web",
     """/console /console/topics /console/topics/{topic} /console/topics/{topic}/{partition} /console/groups
     /console/groups/{group} /console/queues /console/transactions /console/quorum /console/journey/{article_id} /console/outbox
-    /console/dead-letters""",
+    /console/dead-letters /v1/console/groups""",
 )
 
 # Nobody else gets a 2xx.
@@ -308,7 +308,7 @@ WITHOUT_TEXTS = {
         """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
-        /settings/second-factor
+        /settings/second-factor /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
         /a/{article_id}/comments/latest /c/{comment_id} /c/{comment_id}/before /c/{comment_id}/below/{parent_id}

@@ -32,6 +32,7 @@ INSTALLED_APPS = [
     "board_web.server",
     "board_web.pages",
     "board_web.learn",
+    "board_web.api_docs",
     "board_web.console",
     "board_web.accounts",
     "board_web.counting",

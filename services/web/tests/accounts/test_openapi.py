@@ -19,6 +19,7 @@ def test_openapi_document_is_valid_and_lists_every_operation(tmp_path: Path) -> 
     assert served == {
         ("/v1/accounts", "post"): {"201", "202", "default"},
         ("/v1/accounts/me/data", "get"): {"200", "default"},
+        ("/v1/console/groups", "get"): {"200", "default"},
         ("/v1/tokens", "post"): {"201", "default"},
         ("/v1/site", "get"): {"200", "default"},
         ("/v1/files", "get"): {"200", "default"},

@@ -38,6 +38,7 @@ OPEN = {
     *("manifest.webmanifest", "icon-<int:side>.png"),
     *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
     *("login", "logout", "signup", "setup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
+    *("api/openapi.json", "api/swagger-ui/<str:name>"),
     *("mail/confirm", "mail/unsubscribe"),
 }
 

@@ -37,7 +37,7 @@ def is_staff(request: HttpRequest) -> bool:
 
 
 def may_read(request: HttpRequest) -> bool:
-    return _is_public(request) or is_staff(request)
+    return is_public(request) or is_staff(request)
 
 
 def shows_kafka(request: HttpRequest) -> bool:
@@ -64,7 +64,8 @@ def _is_at_this_machine(request: HttpRequest) -> bool:
     return is_local and not settings.PROXIES and not _is_from_elsewhere(request)
 
 
-def _is_public(request: HttpRequest) -> bool:
+def is_public(request: HttpRequest) -> bool:
+    """Return whether the console is open to this visitor without a staff account."""
     # No public console if any board is private: even without texts, the records reveal what happens to private posts, and when.
     if not reader.scope().policy.is_public or mode.is_club():
         return False
@@ -102,7 +103,7 @@ def readable(view: View[P]) -> View[P]:
     @require_safe
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
-        return (view if _is_public(request) else for_staff)(request, *args, **kwargs)
+        return (view if is_public(request) else for_staff)(request, *args, **kwargs)
 
     return guarded
 

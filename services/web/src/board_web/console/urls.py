@@ -4,6 +4,7 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.console import (
+    api,
     dead_letter_pages,
     group_pages,
     journey_pages,
@@ -16,6 +17,7 @@ from board_web.console import (
 
 app_name = "console"
 urlpatterns = [
+    path("v1/console/groups", declare(Rule.SITE, api.GroupsView.as_view()), name="api-groups"),
     path("console", declare(Rule.SITE, views.show_map), name="map"),
     path("console/topics", declare(Rule.SITE, topic_pages.show_all), name="topics"),
     path("console/topics/<str:topic>", declare(Rule.SITE, topic_pages.show), name="topic"),

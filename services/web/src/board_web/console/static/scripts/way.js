@@ -2,7 +2,7 @@
 // view, and again while a step waits. Without this file the link to the console remains.
 "use strict";
 
-document.querySelectorAll("[data-way]").forEach((box) => {
+function followEvent(box) {
   // The pauses grow, so that readers do not add to the load of a cluster that is behind.
   const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [500, 60_000];
 
@@ -23,4 +23,6 @@ document.querySelectorAll("[data-way]").forEach((box) => {
     renew(FIRST_PAUSE_MS);
   });
   observer.observe(box);
-});
+}
+
+document.querySelectorAll("[data-way]").forEach(followEvent);

@@ -1,0 +1,151 @@
+// Starts Swagger UI on /api, gets a token for it, and shows the event of a new post. The token is kept only in memory.
+
+const TIMEOUT_MS = 20_000;
+const CREATED = 201;
+const STRICT = "handling=strict";
+// The path parameter that takes the id which a POST to each of these paths returns.
+const ID_PARAMETERS = { "/v1/articles": "article_id", "/v1/comments": "comment_id" };
+
+const form = document.getElementById("token-form");
+let swagger;
+
+async function start() {
+  const response = await fetch(document.getElementById("openapi").href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (!response.ok) throw new Error(`The OpenAPI document has the status ${response.status}.`);
+  const spec = await response.json();
+  // The content security policy allows only this origin, which differs from the board's public URL behind a tunnel.
+  spec.servers = [{ url: location.origin }];
+  const descriptions = JSON.parse(document.getElementById("tag-descriptions").textContent);
+  for (const tag of spec.tags) tag.description = descriptions[tag.name] ?? tag.description;
+  // This page always sends the header Prefer, so it needs no field.
+  for (const operation of Object.values(spec.paths).flatMap(Object.values)) {
+    operation.parameters &&= operation.parameters.filter((parameter) => parameter.name !== "Prefer");
+  }
+  showMissing(spec["x-missing-services"]);
+
+  swagger = SwaggerUIBundle({
+    spec,
+    dom_id: "#swagger-ui",
+    plugins: [boardPlugin],
+    validatorUrl: null, // The default is a service on the internet.
+    docExpansion: "none",
+    defaultModelsExpandDepth: -1,
+    tryItOutEnabled: true,
+    requestInterceptor(request) {
+      request.headers.Prefer = STRICT;
+      // Without the session's cookie, a request gets the same response here as from any other client.
+      request.credentials = "omit";
+      return request;
+    },
+    responseInterceptor(result) {
+      if (result.status === CREATED) fillInId(spec, ID_PARAMETERS[new URL(result.url).pathname], result.body?.id);
+      return result;
+    },
+  });
+  for (const tag of ["Posts", "Comments"]) swagger.layoutActions.show(["operations-tag", tag], true);
+  document.getElementById("api-steps").hidden = false;
+}
+
+function showMissing(services) {
+  if (!services) return;
+  const notice = document.getElementById("api-missing");
+  notice.querySelector("b").textContent = services.join(", ");
+  notice.hidden = false;
+}
+
+function fillInId(spec, parameter, id) {
+  for (const [path, operations] of Object.entries(spec.paths)) {
+    if (!path.includes(`{${parameter}}`)) continue;
+    for (const method of Object.keys(operations)) swagger.specActions.changeParam([path, method], parameter, "path", id);
+  }
+}
+
+// Removes the parts of Swagger UI that this page has itself, and adds the panel of a new post to its response.
+function boardPlugin({ React }) {
+  function NewPost({ id }) {
+    const box = React.useRef();
+    React.useEffect(() => box.current.replaceChildren(newPostPanel(id)), [id]);
+    return React.createElement("div", { ref: box });
+  }
+
+  const withNewPost = (Response) => (props) => {
+    const response = React.createElement(Response, props);
+    if (props.path !== "/v1/articles" || props.response.get("status") !== CREATED) return response;
+    const { id } = JSON.parse(props.response.get("text"));
+    return React.createElement("div", null, React.createElement(NewPost, { id }), response);
+  };
+
+  return {
+    components: { InfoContainer: () => null, ServersContainer: () => null },
+    wrapComponents: { liveResponse: withNewPost },
+  };
+}
+
+function newPostPanel(id) {
+  const panel = document.importNode(document.getElementById("new-post").content, true);
+  for (const link of panel.querySelectorAll("a")) link.pathname = link.pathname.replace("/1", `/${id}`);
+  const trace = panel.querySelector("[data-way]");
+  if (trace) {
+    trace.dataset.way = trace.dataset.way.replace("/1", `/${id}`);
+    followEvent(trace); // From way.js, which is part of every page's script.
+  }
+  return panel;
+}
+
+async function getToken() {
+  const response = await fetch(form.action, {
+    method: "POST",
+    headers: { "Content-Type": "application/json", Prefer: STRICT },
+    body: JSON.stringify(Object.fromEntries(new FormData(form))),
+    credentials: "omit",
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+  const body = await response.json();
+  const { password, code } = form.elements;
+  code.value = "";
+  if (response.ok) {
+    password.value = "";
+    swagger.preauthorizeApiKey("token", body.token);
+    swagger.layoutActions.show(["operations", "Posts", "articles_create"], true);
+    showOutcome("granted");
+    return;
+  }
+  showOutcome(body.code, body.title);
+  if (body.code === "wrong_code") {
+    code.parentElement.hidden = false;
+    code.focus();
+  }
+}
+
+function showOutcome(outcome, reason = "") {
+  const messages = [...document.getElementById("token-outcome").children];
+  const other = messages.find((message) => message.dataset.outcome === "other");
+  other.querySelector("span").textContent = reason;
+  const shown = messages.find((message) => message.dataset.outcome === outcome) ?? other;
+  for (const message of messages) message.hidden = message !== shown;
+}
+
+form.addEventListener("submit", async (event) => {
+  event.preventDefault();
+  // forms.js would disable the button for a fixed time, because it expects the browser to leave the page.
+  event.stopPropagation();
+  const button = form.querySelector("button");
+  button.disabled = true;
+  await getToken().catch((error) => showOutcome("other", error.message));
+  button.disabled = false;
+});
+
+// Swagger UI's dark theme is switched on by a class, and the board's by a preference or else by the system.
+const systemIsDark = matchMedia("(prefers-color-scheme: dark)");
+function applyTheme() {
+  const chosen = document.documentElement.dataset.theme;
+  const isDark = chosen ? chosen === "dark" : systemIsDark.matches;
+  document.documentElement.classList.toggle("dark-mode", isDark);
+}
+systemIsDark.addEventListener("change", applyTheme);
+applyTheme();
+
+start().catch((error) => {
+  document.getElementById("api-failed").hidden = false;
+  console.error(error);
+});

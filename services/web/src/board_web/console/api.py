@@ -1,0 +1,74 @@
+"""The REST API endpoint with the consumer groups' offsets and lag, from the snapshot that the console's pages show."""
+
+from typing import Any
+
+from django.http import HttpRequest
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.exceptions import NotAuthenticated, NotFound, PermissionDenied
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from tinykraft_cluster.values import Group, total_lag
+
+from board_web.console import access, snapshots
+from board_web.site import mode
+from board_web.ui.reading import reader_of
+
+
+class PositionOutput(serializers.Serializer[Any]):
+    topic = serializers.CharField()
+    partition = serializers.IntegerField()
+    committed_offset = serializers.IntegerField(
+        source="committed", allow_null=True, help_text="The group has read the records before it. Null until the first commit."
+    )
+    log_end_offset = serializers.IntegerField(source="log_end", allow_null=True, help_text="Null if the leader does not respond.")
+    lag = serializers.IntegerField(allow_null=True, help_text="The records left to read. Null if one of the offsets is.")
+
+
+class GroupOutput(serializers.Serializer[Any]):
+    group_id = serializers.CharField()
+    state = serializers.CharField(help_text="Kafka's name for it, such as Stable or Empty.")
+    member_count = serializers.IntegerField(allow_null=True)
+    lag = serializers.SerializerMethodField(help_text="The sum for the partitions with a committed offset. Null if unknown.")
+    partitions = PositionOutput(source="positions", many=True)
+
+    def get_lag(self, group: Group) -> int | None:
+        return total_lag(group.positions)
+
+
+class GroupListOutput(serializers.Serializer[Any]):
+    items = GroupOutput(many=True)
+    is_current = serializers.BooleanField(help_text="False if these are the last known offsets. Every lag is then null.")
+    is_complete = serializers.BooleanField(help_text="False if a coordinator did not respond, so that groups may be missing.")
+
+
+class GroupsView(APIView):
+    """Kafka's consumer groups."""
+
+    @extend_schema(operation_id="groups_list", responses=GroupListOutput)
+    def get(self, request: Request) -> Response:
+        """The consumer groups with their offsets and lag. For whoever may see the console; staff send their token."""
+        _require_console(request)
+        # An empty request selects the current snapshot: the pages' parameter `at` is not part of this route.
+        snapshot = snapshots.shown(HttpRequest())
+        output = {
+            "items": sorted(snapshot.cluster.groups.values(), key=lambda group: group.group_id),
+            "is_current": snapshot.is_current,
+            "is_complete": snapshot.cluster.groups_complete,
+        }
+        return Response(GroupListOutput(output).data)
+
+
+def _require_console(request: Request) -> None:
+    """Apply the rules of `access.readable`, with a token in place of the session."""
+    user = reader_of(request._request) if request.successful_authenticator else None
+    if user is not None and user.is_staff:
+        return
+    if mode.kafka_is_for_staff():
+        raise NotFound
+    if access.is_public(request._request):
+        return
+    if user is None:
+        raise NotAuthenticated("this board's console is for staff; send a staff member's token")
+    raise PermissionDenied("this board's console is for staff")

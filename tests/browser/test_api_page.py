@@ -1,0 +1,111 @@
+"""The page /api and its OpenAPI document, on a seeded board."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+import requests
+from drf_spectacular.validation import validate_schema
+from playwright.sync_api import Locator, Page, expect
+from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
+from visitor import PASSWORD, Visitor
+from waiting import wait_until
+
+EXAMPLE_WRITER = 80  # The number of this file's account.
+
+
+def execute(page: Page, operation: Locator, method: str) -> Any:
+    """Press Execute, and return the response."""
+    with page.expect_response(lambda response: response.request.method == method) as caught:
+        operation.get_by_role("button", name="Execute").click()
+    return caught.value
+
+
+def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[..., Visitor], board: EmbeddedBoard) -> None:
+    member = visitor(width=360, theme="dark")
+    member.join()
+    urls: list[str] = []
+    member.page.on("request", lambda request: urls.append(request.url))
+    page = member.open("/api")
+    page.get_by_label("비밀번호").fill(PASSWORD)
+    member.press("토큰 받기")  # "Get a token"
+
+    created = execute(page, page.locator("#operations-Posts-articles_create"), "POST")
+    assert created.status == 201
+    assert created.request.all_headers()["prefer"] == "handling=strict"
+    assert "cookie" not in created.request.all_headers()
+
+    panel = page.locator(".new-post")
+    panel.scroll_into_view_if_needed()
+    expect(panel).to_contain_text(re.compile(r"article-topic-\d, 오프셋 \d+"))  # "offset"
+    expect(panel.locator(".icon-circle-check", has_text="read-view")).to_be_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+    expect(page.locator("html")).to_have_class("dark-mode")
+
+    deletion = page.locator("#operations-Posts-articles_destroy")
+    deletion.locator(".opblock-summary-control").click()
+    expect(deletion.get_by_placeholder("article_id")).to_have_value(created.json()["id"])
+    assert execute(page, deletion, "DELETE").status == 204
+    assert [url for url in urls if not url.startswith(board.urls["web"])] == []
+
+
+@pytest.fixture(scope="module")
+def document(board: EmbeddedBoard) -> Any:
+    """The document once it is whole: on a busy machine, a service can be too late for one request."""
+    found: Any = None
+
+    def is_whole() -> bool:
+        nonlocal found
+        found = requests.get(f"{board.urls['web']}/api/openapi.json", timeout=ANSWER_TIMEOUT_SECONDS).json()
+        if "x-missing-services" in found:
+            return False
+        parameters = found["paths"]["/v1/comments/{comment_id}"]["get"]["parameters"]
+        return any("example" in parameter for parameter in parameters)
+
+    wait_until(is_whole, "a document with every service and a comment's id")
+    return found
+
+
+def test_the_document_is_valid_and_grouped_by_task(document: Any) -> None:
+    validate_schema(document)
+    operations = [operation for item in document["paths"].values() for operation in item.values()]
+    assert len({operation["operationId"] for operation in operations}) == len(operations)
+    assert set(re.findall(r"#/components/schemas/(\w+)", str(document))) == document["components"]["schemas"].keys()
+    assert [tag["name"] for tag in document["tags"][:2]] == ["Posts", "Comments"]
+    assert "/v1/outbox" not in document["paths"]
+
+
+def test_the_examples_work_as_they_stand(document: Any, board: EmbeddedBoard) -> None:
+    """Send each request that has all the examples that it needs, except those that need staff or a password."""
+    _, token = board.person(EXAMPLE_WRITER)
+    headers = {"Authorization": f"Bearer {token}", "Prefer": "handling=strict"}
+    left_out = set()
+    for path, item in document["paths"].items():
+        for method, operation in item.items():
+            if operation["tags"] in (["Moderation"], ["Accounts"]):
+                continue
+            request = example_request(method, document["servers"][0]["url"] + path, operation)
+            if request is not None:
+                response = requests.request(**request, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
+                assert response.ok, f"{request}: {response.text}"
+            elif operation["tags"] in (["Posts"], ["Comments"], ["Lists and search"]):
+                left_out.add(operation["operationId"])
+    # These take the id of something that the caller has written.
+    assert left_out == {"articles_partial_update", "articles_destroy", "comments_partial_update", "comments_destroy"}
+
+
+def example_request(method: str, url: str, operation: Any) -> dict[str, Any] | None:
+    """Return the request that Swagger UI makes of examples and defaults, or None if a required value has neither."""
+    values: dict[str, dict[str, Any]] = {"path": {}, "query": {}, "header": {}}
+    for parameter in operation.get("parameters", []):
+        value = parameter.get("example", parameter["schema"].get("default"))
+        if value is None and parameter.get("required"):
+            return None
+        values[parameter["in"]][parameter["name"]] = value
+    body = None
+    if "requestBody" in operation:
+        body = operation["requestBody"]["content"].get("application/json", {}).get("example")
+        if body is None:
+            return None
+    return {"method": method, "url": url.format(**values["path"]), "params": values["query"], "json": body}
