@@ -123,3 +123,27 @@ def test_a_broken_handler_is_named_and_blocks_only_the_purge(tmp_path: Path) -> 
     with board.running():
         board.must("republish")
         assert len(board.shown()) == 20
+
+
+def test_the_service_is_changed_while_the_board_reloads(tmp_path: Path) -> None:
+    guide = (ROOT / "docs/add-a-consumer.md").read_text("utf-8")
+    section = guide.partition("## 5. Change it")[2].partition("### Remove it")[0]
+    migration, rebuild, logs = (command.split() for command in re.findall(r"\| `\./board ([^`]+)`", section))
+    checkout = OwnCheckout(tmp_path / "checkout")
+    checkout.must("new-service", NAME)
+    board = Board(checkout, tmp_path / "data")
+    try:
+        board.up("--reload")
+        board.write("two words")
+        wait_until(lambda: board.shown() == [2], "the post")
+        for diff in re.findall(r"^```diff\n(.*?)^```", section, re.M | re.S):
+            checkout.apply(diff)
+        checkout.must(*migration)
+        columns = "SELECT count(*) FROM pragma_table_info('word_count_article') WHERE name = 'letters'"
+        wait_until(lambda: board.stored(columns) == [1], "the migration")
+        board.must(*rebuild)
+        board.wait_ready()
+        wait_until(lambda: board.shown("letters") == [9], "the letters of the old post")
+        assert "assigned article-topic" in board.must(*logs)
+    finally:
+        board.down()

@@ -43,6 +43,10 @@ def start_command(way: int, page: str = PAGE) -> str:
     return sections(way, page)[0][0]
 
 
+def is_diff(step: str) -> bool:
+    return step.startswith("# ")
+
+
 def parse_diff(diff: str) -> tuple[str, str, str]:
     """Return the file of a diff, the whole lines that it has before, and those that it has afterwards."""
     header, *lines = diff.splitlines()
@@ -67,12 +71,13 @@ class Reader:
     url: str  # The board's address, in place of http://localhost:8000.
     shell: Callable[[str], str]  # Runs a command in `root`, asserts that it succeeds, and returns its standard output.
     browser: requests.Session
+    is_logged_in: bool = False
 
     def run(self, command: str) -> str:
         return self.shell(command.replace("localhost:8000", self.url))
 
-    def get(self, path: str) -> requests.Response:
-        return self.browser.get(self.url + path, headers={"Accept-Language": "en"}, timeout=TIMEOUT_SECONDS)
+    def get(self, path: str, language: str = "en") -> requests.Response:
+        return self.browser.get(self.url + path, headers={"Accept-Language": language}, timeout=TIMEOUT_SECONDS)
 
     def submit(self, path: str, fields: dict[str, str], action: str | None = None) -> requests.Response:
         """Fill in the form of the page at `path`, and send it to `action`, or else to that page."""
@@ -81,9 +86,13 @@ class Reader:
         hidden = dict(re.findall(r'type="hidden"\s+name="(\w+)"\s+value="([^"]*)"', form))
         return self.browser.post(self.url + (action or path), hidden | fields, timeout=TIMEOUT_SECONDS)
 
-    def sign_up(self) -> None:
+    def log_in(self) -> None:
+        """Sign up and log in, unless an earlier guide has done so."""
+        if self.is_logged_in:
+            return
         requests.post(f"{self.url}/v1/accounts", json=ACCOUNT, timeout=TIMEOUT_SECONDS).raise_for_status()
         assert self.submit("/login", ACCOUNT).history  # An accepted form redirects.
+        self.is_logged_in = True
 
     def offsets(self, group: str) -> dict[str, int]:
         """Return the group's committed offset in each partition, by names such as "article-topic-0"."""
@@ -131,7 +140,7 @@ def change_the_score(reader: Reader, edit: str, rebuild: str, verify: str, curl:
 
 def deliver_a_dead_letter(reader: Reader, staff: str, bug: str, logs: str, fix: str) -> None:
     page = "/console/dead-letters"
-    reader.sign_up()
+    reader.log_in()
     reader.run(staff)
     assignment = _last_assignment(reader.run(logs))
     apply_diff(reader.root, bug)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from board_cli.__main__ import WITH_CHECKOUT, build_parser
+from board_cli.__main__ import build_parser
 from board_cli.scaffolding.names import NAME_MAX
 from board_cli.scaffolding.template import render
 from board_cli.services import ROOT, SERVICES
@@ -20,7 +20,7 @@ needs_free_name = pytest.mark.skipif(NAME in SERVICES, reason=f"this checkout ha
 
 
 def commands(page: str) -> list[str]:
-    return re.findall(r"`((?:\./board|docker compose|in_checkout|\.venv/|tail) ?[^`]+)`", page)
+    return re.findall(r"`((?:\./board|docker compose|\.venv/|sh ) ?[^`]+)`", page)
 
 
 def test_the_listings_are_the_examples_and_what_the_template_writes() -> None:
@@ -38,8 +38,7 @@ def test_both_languages_have_the_same_code_commands_and_references() -> None:
 
 
 def test_the_commands_and_the_functions_that_the_guide_names_exist() -> None:
-    assert f'in_checkout() {{ {WITH_CHECKOUT} "$@"; }}' in ENGLISH
-    calls = re.findall(r"(?:\./board|--rm board|in_checkout) (?!test)([a-z][\w -]*)", "\n".join(commands(ENGLISH)))
+    calls = re.findall(r"(?:\./board|--rm board) (?!test)([a-z][\w -]*)", "\n".join(commands(ENGLISH)))
     assert len(calls) > 10
     for call in calls:
         build_parser().parse_args(call.split())
