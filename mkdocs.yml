@@ -69,6 +69,7 @@ nav:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
       - Exercises: docs/exercises.md
+      - Try the REST API: docs/rest-api.md
       - Examples: docs/examples.md
       - Glossary: GLOSSARY.md
       - 한국어:

@@ -72,8 +72,9 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         "comments_create": {"article_id": ids.article or "1", "content": "A comment from the API."},
         "comments_partial_update": {"content": "A better comment."},
         "articles_votes_me_update": {"choices": [0], "version": 1},
-        # The password is too short to sign up with, so that no board gets an account with a published password.
-        "tokens_create": {"name": "your-name", "password": "secret"},
+        # The password is too common to sign up with, so that no board gets an account with a published password.
+        "accounts_create": {"name": "your-name", "password": "password"},
+        "tokens_create": {"name": "your-name", "password": "password"},
         "notifications_read_create": {},
         "notifications_seen_create": {},
         "thread_read": {},

@@ -135,7 +135,7 @@ class PicturesView(UploadView):
 
     @extend_schema(operation_id="pictures_list", parameters=[PictureQuery], responses=PictureListOutput)
     def get(self, request: Request) -> Response:
-        """By id, with the quota."""
+        """List the caller's pictures by id, with the quota."""
         return Response(PictureListOutput(_list(request, PICTURES)).data)
 
     @extend_schema(request={"image/*": OpenApiTypes.BINARY}, parameters=[AltQuery, KEY], responses={201: PictureOutput})
@@ -163,7 +163,7 @@ class PictureView(APIView):
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, picture_id: str) -> Response:
-        """Remove its files at once. Texts that have it show its alternative text."""
+        """Remove a picture's files at once. Texts that have it show its alternative text."""
         removing.remove(_own(request, picture_id))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -173,7 +173,7 @@ class FilesView(UploadView):
 
     @extend_schema(operation_id="files_list", parameters=[PictureQuery], responses=FileListOutput)
     def get(self, request: Request) -> Response:
-        """List them by id, with the quota that they share with pictures."""
+        """List the caller's attachments by id, with the quota that they share with pictures."""
         return Response(FileListOutput(_list(request, ATTACHMENTS)).data)
 
     @extend_schema(request=FILE_BODY, parameters=[NAME, KEY], responses={201: FileOutput})
@@ -203,7 +203,7 @@ class FileView(APIView):
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, file_id: str) -> Response:
-        """Remove it at once. Links to it then lead to 404."""
+        """Remove an attachment at once. Links to it then lead to 404."""
         removing.remove(_own(request, file_id, ATTACHMENTS))
         return Response(status=status.HTTP_204_NO_CONTENT)
 

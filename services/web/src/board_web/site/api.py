@@ -22,7 +22,7 @@ class SiteOutput(serializers.Serializer[Any]):
     rules = serializers.CharField(help_text="Markdown.")
     url = serializers.CharField(help_text="What links to the board's pages begin with.")
     is_public = serializers.BooleanField(help_text="Whether `url` is for other machines as well.")
-    is_club = serializers.BooleanField(help_text="Whether the board serves a club rather than learners of Kafka.")
+    is_club = serializers.BooleanField(help_text="Whether the board serves a club rather than learners.")
     time_zone = serializers.CharField(help_text="Such as Asia/Seoul.")
 
 
@@ -34,7 +34,7 @@ class SiteView(APIView):
 
     @extend_schema(responses=SiteOutput)
     def get(self, request: Request) -> Response:
-        """Its name, its rules and its address."""
+        """The site's name, rules and address."""
         site = current.site
         found = {"name": site.name, "tagline": site.tagline, "rules": site.rules, "time_zone": get_current_timezone_name()}
         audience = {"is_public": bool(settings.PUBLIC_URL), "is_club": mode.is_club()}
