@@ -142,7 +142,7 @@ def test_rest_api_is_served_under_the_public_host_name(public: Public) -> None:
 
 
 def test_every_route_of_every_service_is_published_or_known_to_be_internal(public: Public) -> None:
-    """A new route fails this test until it is added to docs/Caddyfile or to INTERNAL."""
+    """A new route fails this test until it is added to `routes` in its service's pyproject.toml, or to INTERNAL."""
     for service, url in public.board.urls.items():
         document = requests.get(f"{url}/v1/openapi", headers={"Accept": "application/vnd.oai.openapi+json"}, timeout=60).json()
         for route in (*document["paths"], "/v1/openapi"):

@@ -27,7 +27,7 @@ class Board(EmbeddedBoard):
     def __init__(self, checkout: OwnCheckout, data: Path) -> None:
         super().__init__(data, brokers=1)
         self._checkout = checkout
-        self.urls[NAME] = f"http://127.0.0.1:{self.layout.port_base + 8}"
+        self.urls[NAME] = f"{self.urls['web']}/{NAME}"
 
     def command(self, command: str, *arguments: str) -> list[str]:
         return self._checkout.command(*super().command(command, *arguments)[1:])

@@ -126,16 +126,11 @@ def test_the_ingress_turns_off_the_access_log_which_would_have_secret_links() ->
     assert annotations["nginx.ingress.kubernetes.io/enable-access-log"] == "false"
 
 
-def test_the_ingress_publishes_the_same_paths_of_web_as_the_caddyfile() -> None:
+def test_the_ingress_sends_all_but_the_probes_to_web() -> None:
     (rule,) = objects(OPTIONAL)["Ingress/web"]["spec"]["rules"]
     backends = {path["path"]: path["backend"]["service"]["name"] for path in rule["http"]["paths"]}
-    (published,) = re.findall(r"not path (/v1/accounts.*)", (ROOT / "docs/Caddyfile").read_text())
     assert rule["host"] == "board.example.org"
-    assert backends == {
-        **{path.removesuffix("/*"): "board-web" for path in ("/", *published.split())},
-        # The rest of the API and the probes are routed away from web, to keep them private.
-        **dict.fromkeys(("/v1", "/livez", "/readyz"), "board-unpublished"),
-    }
+    assert backends == {"/": "board-web", "/livez": "board-unpublished", "/readyz": "board-unpublished"}
 
 
 def test_the_network_policy_opens_only_http_to_others() -> None:

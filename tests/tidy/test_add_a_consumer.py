@@ -67,7 +67,7 @@ def test_a_service_is_written_listed_changed_and_removed_as_the_guide_says(tmp_p
     lists = [tmp_path / "docker-compose.yml", tmp_path / "docker-compose.scale.yml", *tmp_path.glob("deploy/**/*.y*ml")]
     before = [path.read_text("utf-8") for path in lists]
 
-    assert "curl 127.0.0.1:8008/v1/articles" in checkout.must("new-service", NAME)
+    assert f"curl 127.0.0.1:8000/{NAME}/v1/articles" in checkout.must("new-service", NAME)
     assert checkout.must("compose") == "docker-compose.yml was up to date\n"
     containers = yaml.safe_load(lists[0].read_text("utf-8"))["services"]
     assert {NAME, f"{NAME}-worker", f"{NAME}-migrate"} < containers.keys()

@@ -1,4 +1,4 @@
-"""`./board compose`: update the lists of services in docker-compose.yml, the Helm chart's values and the alert rules."""
+"""`./board compose`: update the lists of services in docker-compose.yml, the chart's values, alert rules and the Caddyfile."""
 
 import argparse
 

@@ -26,7 +26,7 @@ def run(arguments: argparse.Namespace) -> int:
     say(f"wrote services/{name}; its handler is in src/{names.package_of(name)}/consumers.py")
     say(f"updated {', '.join(str(path.relative_to(ROOT)) for path in changed)}")
     say("\n".join(["start it with", *deployment().start_new_service()]))
-    say(f"then, with the default ports\n    curl {HOST}:{PORT_BASE + port}/v1/articles")
+    say(f"then, with the default ports\n    curl {HOST}:{PORT_BASE}/{name}/v1/articles")
     return 0
 
 

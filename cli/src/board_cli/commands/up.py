@@ -123,6 +123,8 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool, warnings
         table.add_row("broker", layout.bootstrap_servers, "any Kafka client or tool")
     table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
     terminal.show(table)
+    board_url = layout.public_url or layout.url(SERVICES["web"])
+    terminal.say(f"the REST API of all services is at {board_url}/v1; try it at {board_url}/api")
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
     if layout.low_memory:
         terminal.say(memory.NOTICE)

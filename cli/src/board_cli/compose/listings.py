@@ -1,11 +1,11 @@
-"""Keeps the files that list the services in step with services/: those of Compose, the Helm chart's values, and an alert rule."""
+"""Keeps the files that list the services in step with services/: Compose's, the chart's values, an alert rule, the Caddyfile."""
 
 import re
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from board_cli.compose import generator
+from board_cli.compose import caddyfile, generator
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.services import DIRECTORY, ROOT, Service, load
@@ -20,8 +20,9 @@ ABSENT_SERVICES = re.compile(r"( +(or )?absent\(board_source_up\{service=.*\n)+"
 
 def update() -> list[Path]:
     """Rewrite the files that are outdated, and return them. Raises CliError or OSError, and has then changed none."""
-    old = {path: path.read_text("utf-8") for path in (generator.FILE, generator.SCALE_FILE, VALUES, ALERTS)}
-    changes = {path: text for path, text in renewed(list(load(DIRECTORY).values())).items() if text != old[path]}
+    texts = renewed(list(load(DIRECTORY).values()))
+    old = {path: path.read_text("utf-8") for path in texts}
+    changes = {path: text for path, text in texts.items() if text != old[path]}
     with ExitStack() as undo:
         for path, text in changes.items():
             write_atomically(path, text)
@@ -39,6 +40,8 @@ def renewed(services: Sequence[Service]) -> dict[Path, str]:
     texts[generator.SCALE_FILE] = generator.scale_override(services)
     head, entries, tail = _around(VALUES, CHART_SERVICES)
     texts[VALUES] = head + _chart_entries(entries, services) + tail
+    if caddyfile.FILE.exists():
+        texts[caddyfile.FILE] = caddyfile.renewed(caddyfile.FILE.read_text("utf-8"), services)
     head, _, tail = _around(ALERTS, ABSENT_SERVICES)
     return texts | {ALERTS: head + _absent_terms(services) + tail}
 

@@ -24,8 +24,9 @@ spec:
     - host: {{ $host }}
       http:
         paths:
-          {{- $unpublished := list "/v1" "/livez" "/readyz" }}
-          {{- range concat (list "/v1/accounts" "/v1/tokens" "/v1/site" "/v1/pictures" "/v1/files" "/v1/openapi") $unpublished (list "/") }}
+          {{- /* Web forwards the routes that the services declare as public, and refuses the others. */}}
+          {{- $unpublished := list "/livez" "/readyz" }}
+          {{- range append $unpublished "/" }}
           - path: {{ . }}
             pathType: Prefix
             backend:

@@ -29,6 +29,11 @@ def require_id() -> str:
     return _current.get() or str(uuid.uuid4())
 
 
+def valid_or_new_id(given: str) -> str:
+    """Return the id that a caller has sent, or a new one if that is empty or not allowed."""
+    return given if _VALID_ID.fullmatch(given) else str(uuid.uuid4())
+
+
 @contextmanager
 def correlated(correlation_id: str) -> Iterator[None]:
     token = _current.set(correlation_id)
@@ -54,8 +59,7 @@ class CorrelationMiddleware:
         self._get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
-        given = request.headers.get(HEADER, "")
-        correlation_id = given if _VALID_ID.fullmatch(given) else str(uuid.uuid4())
+        correlation_id = valid_or_new_id(request.headers.get(HEADER, ""))
         started = time.monotonic()
         with correlated(correlation_id):
             response = self._get_response(request)

@@ -46,7 +46,7 @@ class RequestThreads:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
             async with asyncio.timeout(BODY_SECONDS):
-                body = await _read_body(receive)
+                body = await read_body(receive)
         except TimeoutError:
             await refuse(send, 408, TOO_SLOW)
             return
@@ -129,7 +129,7 @@ async def _refuse_large(scope: Scope, send: Send) -> None:
     await refuse(send, 413, text)
 
 
-async def _read_body(receive: Receive) -> bytes | None:
+async def read_body(receive: Receive) -> bytes | None:
     """Return the body, truncated just beyond the size limit, or None if the client disconnects.
 
     Some more is read and discarded, because a browser that is still sending would show a broken connection instead of the error.

@@ -15,7 +15,6 @@ from django.conf import settings
 from servicekit.runtime import environment
 
 WEB = "web"
-PACKAGE = Path(__file__).resolve().parent.parent
 PLACEHOLDERS = {"{id}": "[0-9]+", "{name}": "[^/]+"}
 OPENAPI_PARAMETER = re.compile(r"\{\w+\}")
 
@@ -30,6 +29,8 @@ class Service:
 
     def publishes(self, public_path: str) -> bool:
         """Return whether this percent-decoded path of the board's address is one of the service's routes."""
+        if not {".", ".."}.isdisjoint(public_path.split("/")):
+            return False
         return self._pattern.fullmatch(public_path) is not None
 
     def own_path(self, public_path: str) -> str:
@@ -68,14 +69,15 @@ def services() -> dict[str, Service]:
 
 def _manifests() -> dict[str, Path]:
     """Return each service's pyproject.toml in a checkout, or else the copy that its wheel has installed (pdm_build.py)."""
-    project = PACKAGE.parent.parent
-    if PACKAGE.parent.name == "src" and (project / "pyproject.toml").is_file():
-        return {path.parent.name: path for path in project.parent.glob("*/pyproject.toml")}
-    installed: dict[str, Path] = {}
-    for directory in sys.path:
-        for path in Path(directory).glob("board_services/*/service.toml"):
-            installed.setdefault(path.parent.name, path)
-    return installed
+    manifests: dict[str, Path] = {}
+    for entry in map(Path, sys.path):
+        if entry.match("services/*/src"):
+            paths = entry.parent.parent.glob("*/pyproject.toml")
+        else:
+            paths = entry.glob("board_services/*/service.toml")
+        for path in paths:
+            manifests.setdefault(path.parent.name, path)  # The first on `sys.path` counts, as for a module.
+    return manifests
 
 
 def _url(name: str) -> str:

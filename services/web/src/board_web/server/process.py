@@ -1,4 +1,4 @@
-"""Assembles and runs the web server: uvicorn, static files, the live update streams, uploads, and Django in threads.
+"""Assembles and runs the web server: uvicorn, static files, live updates, the API gateway, uploads, and Django in threads.
 
 It is ASGI because open event streams (`board_web.live`) must not hold a thread each. The views themselves are synchronous.
 """
@@ -24,6 +24,7 @@ from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import bound
 
 from board_web.accounts import admission
+from board_web.gateway.forwarding import Gateway
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
 from board_web.live.presence import Presence
@@ -119,7 +120,7 @@ def serve(host: str, port: int) -> None:
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(
             ServeStaticASGI(
-                Streams(Uploads(RequestThreads(application)), feed, pages),  # Each layer passes on what is not its own.
+                Streams(Gateway(Uploads(RequestThreads(application))), feed, pages),  # Each layer passes on what is not its own.
                 root=None if settings.DEBUG else settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,

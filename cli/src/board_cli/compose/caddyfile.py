@@ -1,0 +1,50 @@
+"""Writes the part of docs/Caddyfile that follows from the services' public routes."""
+
+import re
+import textwrap
+from collections.abc import Sequence
+
+from board_cli import routes
+from board_cli.deployment.layout import HOST, PORT_BASE
+from board_cli.services import ROOT, Service
+
+FILE = ROOT / "docs/Caddyfile"
+WEB = "web"
+BEGIN = "\t\t# From here, `./board compose` writes the `routes` of each service's pyproject.toml. No others are published.\n"
+END = "\t\t# The end of what `./board compose` writes.\n"
+GENERATED = re.compile(f"{re.escape(BEGIN)}.*{re.escape(END)}", re.DOTALL)
+# The suffix keeps a service's matcher apart from the file's other matchers, whatever the service is called.
+SERVICE = """\
+@{name}-routes path_regexp {expression}
+handle @{name}-routes {{
+\turi path_regexp ^/{name}/v1/ /v1/
+\treverse_proxy {host}:{port} {{
+\t\timport api
+\t}}
+}}
+"""
+# Web gets all that is not internal: the pages, and its own routes.
+INTERNAL = """\
+@internal {{
+\tpath /v1/* {prefixes} /livez /readyz
+\tnot path_regexp {expression}
+}}
+"""
+
+
+def renewed(text: str, services: Sequence[Service]) -> str:
+    """Return the text with these services' routes. A file without the two comments is the operator's own, and stays."""
+    published = [service for service in services if service.routes and service.name != WEB]
+    blocks = [
+        SERVICE.format(name=service.name, expression=_expression(service.routes), host=HOST, port=PORT_BASE + service.port)
+        for service in published
+    ]
+    prefixes = " ".join(f"/{service.name}/v1/*" for service in published)
+    web_routes = [route for service in services if service.name == WEB for route in service.routes]
+    blocks.append(INTERNAL.format(prefixes=prefixes, expression=_expression(web_routes)))
+    generated = BEGIN + textwrap.indent("".join(blocks), "\t\t") + END
+    return GENERATED.sub(lambda _: generated, text)
+
+
+def _expression(declared: Sequence[str]) -> str:
+    return "^(" + "|".join(routes.expression(route) for route in declared) + ")$"
