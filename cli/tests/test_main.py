@@ -67,7 +67,7 @@ def test_help_lists_every_command_once_with_the_everyday_group_first(monkeypatch
         ("help reset_link", "'reset_link'; did you mean 'reset-link'?"),
         ("tset", "'tset'; did you mean 'test'?"),
         ("start", "'start'; did you mean 'up'?"),
-        ("stop", "'stop'; did you mean 'down'?"),
+        ("shell", "'shell'; did you mean 'manage'?"),
         ("fly", "'fly'; ./board --help lists the commands"),
     ],
 )

@@ -14,6 +14,7 @@ import sys
 import textwrap
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
@@ -37,18 +38,21 @@ PORT_BASE_HELP = (
     f"brokers N+{BROKER_PORT_OFFSET} and up"
 )
 
-SYNONYMS = {"start": "up", "stop": "down", "topics": "broker topics"}  # Likely guesses that no similar spelling would correct.
+SYNONYMS = {"start": "up", "shell": "manage", "topics": "broker topics"}  # Likely guesses that no similar spelling would correct.
 EDITING_COMMANDS = ("new-service", "makemigrations", "compose")  # These write into a checkout, and need no board.
 # How they run with only Docker. `python3 -m` imports from the working directory first, so the container runs the checkout's code.
 WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checkout" -w /checkout/cli/src board'
 # The sections of `--help`, the everyday commands first.
 COMMAND_GROUPS = {
-    "run": ("up", "down", "status", "seed"),
+    "run": ("up", "down", "status", "seed", "logs", "restart", "stop"),
     "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
     "data": ("backup", "restore", "import", "export", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
-    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", "release", *EDITING_COMMANDS),
+    "development": (
+        *("dev", "manage", "test", "check", "simulate", "bench", "docs", "pictures", "page", "release"),
+        *EDITING_COMMANDS,
+    ),
 }
 
 
@@ -108,6 +112,13 @@ def post_count(text: str) -> int:
     return value
 
 
+def line_count(text: str) -> int:
+    """argparse type: a whole number from zero on."""
+    if not (text.isascii() and text.isdigit() and int(text) < 2**31):
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number of lines is, such as 100")
+    return int(text)
+
+
 def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         PROGRAM, "%(prog)s [-h] [--version] COMMAND ...", formatter_class=argparse.RawDescriptionHelpFormatter
@@ -134,6 +145,7 @@ def build_parser() -> argparse.ArgumentParser:
     )
     add("metrics", "Print a configuration for Prometheus with the metrics address of every process.")
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
+    _add_process_commands(add)
     _add_brokers_command(add)
     _add_account_commands(add)
     _add_sample_and_verify_commands(add)
@@ -171,6 +183,7 @@ def _describe_commands(summaries: dict[str, str]) -> str:
 def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
     up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
+    up.add_argument("--reload", action="store_true", help="restart a service when its code is saved, and show debug pages")
     up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     brokers_help = f"brokers to begin with (default {BROKERS}; 1 for a low-memory club)"
@@ -185,6 +198,41 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
         action=argparse.BooleanOptionalAction,
         help="run each service as one process, which takes less memory (default: on with less than 1.25 GB of memory)",
     )
+
+
+def _add_process_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    names_help = "a process, such as popular, popular-worker, popular-jobs, broker-1 or valkey"
+    logs = add("logs", "Print the logs of all processes, or of those that are named.")
+    logs.add_argument("names", nargs="*", metavar="NAME", help=names_help)
+    logs.add_argument("-f", "--follow", action="store_true", help="go on printing new lines until Ctrl-C")
+    logs.add_argument("-n", "--tail", type=line_count, metavar="N", help="only the last N entries of each log")
+    restart = add("restart", "Restart processes with the present code, and wait until they are ready.")
+    restart.add_argument("names", nargs="+", metavar="NAME", help=names_help)
+    stop = add("stop", "Stop processes until they are restarted; the rest of the board goes on.")
+    stop.add_argument("names", nargs="*", metavar="NAME", help=names_help)
+    dev = add("dev", "Run one process of the running board in this terminal, for breakpoint() or a debugger.")
+    dev.add_argument("service", metavar="SERVICE", help="such as popular")
+    dev.add_argument("part", nargs="?", choices=("server", "worker", "jobs"), default="server", help="default: server")
+    manage = add("manage", "Run a service's manage.py with the board's settings: shell, dbshell, showmigrations and so on.")
+    manage.add_argument("service", metavar="SERVICE", help="such as article")
+    manage.add_argument("words", nargs=argparse.REMAINDER, action=_DjangoArguments, metavar="...", help="Django's arguments")
+
+
+class _DjangoArguments(argparse.Action):
+    """Takes the rest of the command line, except for `--data`, which Django would read as short for `--database`."""
+
+    def __call__(self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: Any, _: str | None = None) -> None:
+        namespace.words = []
+        words = iter(values)
+        for word in words:
+            option, has_value, value = word.partition("=")
+            if option != "--data":
+                namespace.words.append(word)
+                continue
+            name = value if has_value else next(words, "")
+            if not name:
+                parser.error("argument --data: the name of a directory is needed")
+            namespace.data = Path(name)
 
 
 def _add_brokers_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:

@@ -8,11 +8,14 @@ restarts the brokers, Valkey and the services.
 import argparse
 import os
 import re
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import NoReturn
 
 from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment import address, broker_count, kafka_clients, lock, membership, memory, uploads_record
@@ -20,8 +23,9 @@ from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, La
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.processes import sources
 from board_cli.securing import choice
-from board_cli.services import SERVICES
+from board_cli.services import IN_CHECKOUT, SERVICES
 from board_cli.startup.preconditions import CLUSTER_FILE, check_brokers, check_data_directory
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
@@ -36,6 +40,8 @@ DETACH_TIMEOUT_SECONDS = 600.0
 REPUBLISH_TIMEOUT_SECONDS = 12 * 3600.0
 POLL_SECONDS = 0.1
 END_TIMEOUT_SECONDS = 15.0
+SAVE_POLL_SECONDS = 0.5
+TRACEBACK_LINE = re.compile(r'File ".+", line \d+')
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -55,8 +61,11 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal()
     if isinstance(brokers, broker_count.Default):
         layout = replace(layout, brokers=broker_count.choose(layout, terminal.say))
+    reloads = getattr(arguments, "reload", False)
+    if reloads:
+        _prepare_reloading(layout)
     if arguments.detach:
-        return _detach(layout, terminal, requested)
+        return _detach(layout, terminal, requested, reloads=reloads)
     if ignored := [name for name in ("DATABASE_URL", "VALKEY_URL") if os.environ.get(name)]:
         terminal.say(f"board: ignoring {' and '.join(ignored)}: only a service that you start yourself reads that")
     if warning := address.warning_if_forgotten(layout.data, public_url):
@@ -64,11 +73,43 @@ def run(arguments: argparse.Namespace) -> int:
     if uploads_record.bucket_of_shell():
         check_data_directory(layout)  # `prepare_start` records the S3 bucket of BOARD_UPLOADS in that directory.
     uploads.prepare_start(layout, warn=lambda text: terminal.say(f"board: {text}"))
-    supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
-    supervisor.run(
-        on_ready=lambda: _announce(terminal, layout, offers_link=not arguments.without_link, warnings=supervisor.log_warnings)
-    )
+    supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"), reloads=reloads)
+
+    def on_ready() -> None:
+        if reloads:
+            terminal.say(f"board: saved files are reloaded, and debug pages are on; {PROGRAM} logs -f shows the logs")
+        _announce(terminal, layout, offers_link=not arguments.without_link, warnings=supervisor.log_warnings)
+
+    began_ns = time.time_ns()
+    try:
+        supervisor.run(on_ready)
+    except CliError as error:
+        is_in_foreground = not arguments.without_link
+        if reloads and is_in_foreground and TRACEBACK_LINE.search(str(error)):
+            terminal.say(f"board: {error}\nboard: mend the error, and save; Ctrl-C ends the wait")
+            _start_again_after_save(began_ns)
+        raise
     return 0
+
+
+def _prepare_reloading(layout: Layout) -> None:
+    from board_cli.deployment import debugging  # noqa: PLC0415 - an ordinary supervisor need not load SQLite
+
+    if not IN_CHECKOUT:
+        raise CliError("--reload needs a checkout, and this is an installed board; git clone the repository, and use its ./board")
+    debugging.turn_on(layout, "--reload")
+
+
+def _start_again_after_save(since_ns: int) -> NoReturn:
+    """Wait until a source file has changed, and replace this process with the same command."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # The supervisor's handlers only set a flag.
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    directories = {path for service in SERVICES.values() for path in sources.source_directories(service.directory)}
+    known = {path: version for path, version in sources.versions(directories).items() if version < since_ns}
+    while sources.versions(directories) == known:
+        time.sleep(SAVE_POLL_SECONDS)
+    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
 
 
 def _cluster() -> tuple[str, str]:
@@ -162,7 +203,7 @@ def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
         terminal.say(f"    {link}")
 
 
-def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -> int:
+def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None, *, reloads: bool = False) -> int:
     """Start the supervisor in a session of its own and show its output until it is ready or has ended."""
     check_data_directory(layout)
     check_brokers(layout)
@@ -175,6 +216,8 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
     command += ["--low-memory" if layout.low_memory else "--no-low-memory"]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
     command += [] if requested is None else ["--secure" if requested else "--no-secure"]
+    if reloads:
+        command.append("--reload")
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # Append mode, because `./board purge` truncates the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)

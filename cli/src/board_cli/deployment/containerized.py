@@ -81,7 +81,7 @@ class ComposeDeployment(ContainerDeployment):
         if command not in (*COMPOSE_COMMANDS, "brokers"):  # `brokers` refuses by itself, with one exception.
             raise CliError(
                 f"{command} does not work under Docker Compose; these do: {', '.join(COMPOSE_COMMANDS)}. "
-                "`docker compose ps`, `up` and `down` show, start and stop the containers"
+                "`docker compose ps`, `up` and `down` show, start and stop the containers, and it has `logs` and `restart` too"
             )
 
     def require_up(self, layout: Layout) -> None:

@@ -20,7 +20,7 @@ COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads", "import"),
     *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account", "export"),
 )
-COMPOSE_COMMANDS = (*COMMANDS, "drill")
+COMPOSE_COMMANDS = (*COMMANDS, "drill", "manage")
 BROKER_PORT, WORKER_PORT, POSTGRES_PORT = 19092, 8010, 5432  # The ports on the network of a Compose project.
 SPARE_BROKER = BROKERS + 1  # The id of the broker that a drill can add under Compose.
 

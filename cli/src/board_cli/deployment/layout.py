@@ -218,6 +218,13 @@ class Layout:
     def log_directory(self) -> Path:
         return self.data / "log"
 
+    def log_file(self, process: str) -> Path:
+        return self.log_directory / f"{process.replace(' ', '-')}.log"
+
+    def dev_lock_file(self, process: str) -> Path:
+        """The lock that `./board dev` holds while it runs this process."""
+        return self.data / "run" / f"dev-{process.replace(' ', '-')}"
+
     @property
     def public_key_file(self) -> Path:
         return self.data / "keys" / "public.pem"
@@ -270,6 +277,7 @@ class Layout:
         """The part of the services' environment that Python and the C library read when a process starts."""
         return inherited() | {
             "PYTHONUNBUFFERED": "1",
+            "PYTHONBREAKPOINT": "0",  # Without a terminal, `breakpoint()` raises, which would turn events into dead letters.
             # Otherwise glibc keeps a heap per thread and never frees the memory of password hashing, which doubles memory use.
             "MALLOC_ARENA_MAX": "2",
             "MALLOC_MMAP_THRESHOLD_": str(1 << 20),

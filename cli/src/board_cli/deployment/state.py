@@ -16,7 +16,9 @@ from board_cli.installation import PROGRAM
 @dataclass
 class ProcessState:
     name: str
-    status: str = "waiting"  # waiting | starting | ready | held (kept down by a drill) | restarting | stopped
+    # waiting | starting | ready | held (kept down by a drill) | restarting (after a crash) | stopping | stopped |
+    # dev (`./board dev` runs it)
+    status: str = "waiting"
     pid: int | None = None
     restarts: int = 0
     # The ids of the brokers and controllers that the board had when this process was last started.

@@ -9,6 +9,7 @@ from board_cli.drills.tail import Place
 # `servicekit.consuming.runner` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
 ASSIGNED = "assigned "
 PARTITION = re.compile(r"([\w.-]+)-(\d+) from (\d+)")
+PLAIN_LINE = re.compile(r"\d\S+ [A-Z]+ [\w.]+: (?P<message>.*)")  # In debug mode: time, level, logger and message.
 
 
 class ProcessLog:
@@ -35,7 +36,9 @@ class ProcessLog:
 
 
 def _message(line: str) -> str:
-    """Return the message of a JSON log line, or an empty string for other lines, such as those of a traceback."""
+    """Return the message of a log line, or an empty string for other lines, such as those of a traceback."""
+    if plain := PLAIN_LINE.fullmatch(line):
+        return plain["message"]
     try:
         return str(json.loads(line)["message"])
     except (ValueError, KeyError, TypeError):

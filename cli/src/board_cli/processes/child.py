@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from board_cli.deployment.layout import HOST, ProcessSpec
+from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.processes.launching import Fork, Process, launch
 from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - re-exported for compatibility
@@ -38,6 +38,8 @@ class Child:
         self.restart_at: float | None = None  # When to restart it, by time.monotonic(); None while it runs or was never started.
         self.failed_starts = 0  # Successive starts after which it died before it was ready.
         self.backoff_seconds = 0.0
+        self.kill_at: float | None = None  # After `ask_to_end`: when it is killed, by time.monotonic().
+        self.stays_stopped = False  # Whether `./board stop` has ended it.
 
     def start(self) -> None:
         """Start the process. Raises OSError if the program or the log file cannot be opened."""
@@ -70,6 +72,16 @@ class Child:
             with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS answers EPERM for a group that has exited.
                 os.killpg(self.process.pid, number)
 
+    def ask_to_end(self) -> None:
+        """Begin a graceful shutdown without waiting for it, and forget earlier crashes. The process need not be running."""
+        self.state.status = "stopping"
+        self.failed_starts = 0
+        self.backoff_seconds = 0.0
+        if self.kill_at is None:  # A second signal would cut the shutdown short.
+            self.kill_at = time.monotonic() + STOP_TIMEOUT_SECONDS
+            self.signal(signal.SIGTERM)
+            self.signal(signal.SIGCONT)
+
     def ends_within(self, seconds: float) -> bool:
         """Wait for the process to exit. On timeout, kill it and return False."""
         if self.process is None:
@@ -82,7 +94,7 @@ class Child:
             return False
         return True
 
-    def log_tail(self) -> str:
+    def log_tail(self, count: int = LOG_TAIL_LINES) -> str:
         """Return the last log lines since its last start, indented."""
         try:
             with self.log_path.open("rb") as log:
@@ -92,7 +104,7 @@ class Child:
                 lines = log.read().decode(errors="replace").splitlines()
         except OSError:
             return ""
-        return "\n".join(f"    {line}" for line in lines[-LOG_TAIL_LINES:])
+        return "\n".join(f"    {line}" for line in lines[-count:])
 
 
 def _is_ready(spec: ProcessSpec) -> bool:

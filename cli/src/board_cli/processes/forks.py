@@ -6,11 +6,13 @@ board. During startup there is also a server for the brokers and, forked from th
 process rereads its code and settings. If a server fails, the process is forked from the main server or started as a new program.
 """
 
+import contextlib
 import json
 import os
 import select
 import socket
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
@@ -18,8 +20,9 @@ from typing import IO
 
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.preloaded import MODULES
-from board_cli.processes import fork_server, parenthood
+from board_cli.processes import fork_server, parenthood, sources
 from board_cli.processes.launching import Forked, Process, launch
+from board_cli.services import IN_CHECKOUT, ROOT
 from board_cli.waiting import wait_until
 
 POLL_SECONDS = 0.02
@@ -82,6 +85,7 @@ class Forks:
     ) -> None:
         self._layout, self._check, self._say, self._modules = layout, check, say, modules
         self._can_fork = parenthood.can_adopt()
+        self._refreshed_ns = time.time_ns()
         self._main_server: ForkServer | None = None
         self._startup_servers: dict[tuple[str, ...], ForkServer] = {}  # Keyed by their arguments, which are a spec's `shares`.
 
@@ -95,6 +99,16 @@ class Forks:
         """Start the main server, where the platform allows one. Raises OSError if it cannot be started."""
         if self._can_fork:
             self._ensure_main_server()
+
+    def refresh(self) -> None:
+        """Replace the main server if a library of the checkout has changed, because its forks would run the old code."""
+        now_ns = time.time_ns()
+        if IN_CHECKOUT and sources.changed_since(ROOT.glob("libs/*/src"), self._refreshed_ns):
+            self._refreshed_ns = now_ns
+            self._end_main_server()
+            self._can_fork = parenthood.can_adopt()  # The change may have mended what made the last server fail.
+            with contextlib.suppress(OSError):  # `fork` tries again, and reports it.
+                self.begin()
 
     def prepare(self, specs: Sequence[ProcessSpec]) -> None:
         """Start a fork server for each value of `shares` that several specs have. Raises OSError if one cannot be started."""

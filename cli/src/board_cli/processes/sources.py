@@ -1,5 +1,7 @@
 """Says which changed files of a checkout concern which service. Imports only the standard library."""
 
+import os
+import re
 import tomllib
 from collections.abc import Iterable
 from contextlib import suppress
@@ -9,6 +11,7 @@ from pathlib import Path
 LOADED_SUFFIXES = (".py", ".json", ".mo")
 # A service that `new-service` wrote declares no dependency, and uses these.
 COMMON_LIBRARIES = ("servicekit", "events")
+_NO_OPERATIONS = re.compile(rb"^ +operations = \[\s*\]", re.MULTILINE)
 
 
 def source_directories(service_directory: Path) -> list[Path]:
@@ -26,7 +29,10 @@ def source_directories(service_directory: Path) -> list[Path]:
 
 def _dependencies(member: Path) -> list[Path]:
     """Return the members of the checkout that this one names by path, such as `../../libs/servicekit[service]`."""
-    manifest = tomllib.loads((member / "pyproject.toml").read_text("utf-8"))
+    try:
+        manifest = tomllib.loads((member / "pyproject.toml").read_text("utf-8"))
+    except FileNotFoundError:
+        return []
     table = manifest.get("tool", {}).get("bundle", {})
     names = [*table.get("dependencies", ()), *table.get("for-extras", ())]
     return [member / name.partition("[")[0] for name in names if name.startswith("../")]
@@ -44,6 +50,37 @@ def concerns(path: Path, directories: Iterable[Path]) -> bool:
 
 def is_migration(path: Path) -> bool:
     return path.parent.name == "migrations" and path.suffix == ".py"
+
+
+def is_ready_migration(path: Path) -> bool:
+    """Return whether this is a migration with operations. An empty one would count as applied before its author has filled it."""
+    with suppress(OSError):
+        return is_migration(path) and not _NO_OPERATIONS.search(path.read_bytes())
+    return False
+
+
+def versions(directories: Iterable[Path]) -> dict[Path, int]:
+    """Return the `change_times` of the files below these directories that processes read only once."""
+    files: list[Path] = []
+    for directory in directories:
+        for parent, subdirectories, names in os.walk(directory):
+            if "__pycache__" in subdirectories:
+                subdirectories.remove("__pycache__")
+            files += [Path(parent, name) for name in names]
+    return change_times(filter(needs_restart, files))
+
+
+def change_times(files: Iterable[Path]) -> dict[Path, int]:
+    """Return each file's ctime in nanoseconds. Unlike the mtime, it also advances when an older copy is moved into place."""
+    times = {}
+    for path in files:
+        with suppress(OSError):  # An editor may be replacing the file right now.
+            times[path] = path.stat().st_ctime_ns
+    return times
+
+
+def changed_since(directories: Iterable[Path], time_ns: int) -> list[Path]:
+    return [path for path, version in versions(directories).items() if version >= time_ns]
 
 
 def forget_bytecode(path: Path) -> None:

@@ -9,6 +9,7 @@ import json
 import secrets
 import signal
 import socket
+from collections.abc import Callable
 from dataclasses import asdict
 from http import HTTPStatus
 from pathlib import Path
@@ -38,8 +39,9 @@ class BadField(Exception):
 class Control:
     """Serves the layout's control port. The constructor raises CliError if the port is taken."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: Layout, more_routes: Callable[[Request], Response | None] = lambda _: None) -> None:
         self._layout = layout
+        self._more_routes = more_routes
         self._drill: Child | None = None
         try:
             self._server = Server(layout.control_host, layout.control_port, self.respond)
@@ -74,8 +76,11 @@ class Control:
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme != "Bearer" or not hmac.compare_digest(token.encode(), self._token.encode()):
             return Response(HTTPStatus.UNAUTHORIZED, {"title": "Authorization: the Bearer token of the control port is needed"})
+        return self._more_routes(request) or self._respond_about_drills(request)
+
+    def _respond_about_drills(self, request: Request) -> Response:
         if request.path != "/run":
-            return Response(HTTPStatus.NOT_FOUND, {"title": "only /run exists"})
+            return Response(HTTPStatus.NOT_FOUND, {"title": "there is no such route; drills are at /run"})
         if request.method == "GET":
             return Response(HTTPStatus.OK, {"run": self._latest(), "offered": boards.offered(self._layout)})
         if request.method == "POST":

@@ -15,8 +15,10 @@ import signal
 import socket
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from board_cli.clients import queues
+from board_cli.clients.supervisor import Action
 from board_cli.deployment import address, first_location, lock
 from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
 from board_cli.deployment.membership import Membership
@@ -32,10 +34,12 @@ from board_cli.services import SERVICES
 from board_cli.startup import feature_levels, quorum_addresses, stores
 from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
+from board_cli.supervisor import process_api
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.supervisor.purge_timer import Timer
+from board_cli.supervisor.reloader_process import ReloaderProcess
 from board_cli.upkeep import republishing
 from board_cli.waiting import Reminder, StallTimeout
 
@@ -49,6 +53,7 @@ FAILED_STARTS_MAX = 3
 BACKOFF_FIRST_SECONDS = 0.5
 BACKOFF_MAX_SECONDS = 10.0
 HEALTHY_SECONDS = 30.0  # A child that lived this long is restarted with the first back-off.
+TRACEBACK_LINES = 20
 
 
 class Stopped(Exception):
@@ -58,7 +63,7 @@ class Stopped(Exception):
 class Supervisor:
     """Runs one board on this machine, from the start of its processes to their shutdown."""
 
-    def __init__(self, layout: Layout, say: Say) -> None:
+    def __init__(self, layout: Layout, say: Say, *, reloads: bool = False) -> None:
         self.layout = layout
         self.say = say
         self.children: list[Child] = []
@@ -76,6 +81,8 @@ class Supervisor:
         self._security = Security(layout, say)
         self._forks = Forks(layout, self.raise_if_stopped, say)
         self._membership = Membership.initial(layout.brokers)
+        self._reloader = ReloaderProcess(layout) if reloads else None
+        self._shown_errors: set[str] = set()  # The last lines of the tracebacks that were shown since the last save.
         self._stop_requested = False
         self._state_is_written = True
 
@@ -93,7 +100,7 @@ class Supervisor:
             drill_lock.restore_dead(self.layout)  # Undoes the changes that a killed drill has left.
             self._start()
             with (
-                contextlib.closing(Control(self.layout)) as control,
+                contextlib.closing(Control(self.layout, partial(process_api.respond, self._act))) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
                 contextlib.closing(backups),
                 contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
@@ -105,6 +112,8 @@ class Supervisor:
                 on_ready()
                 while True:
                     self._tick()
+                    if self._reloader is not None:
+                        self._reloader.tick()
                     remover.tick(self._membership)
                     purges.tick()
                     backups.tick()
@@ -192,7 +201,7 @@ class Supervisor:
         return check
 
     def _child(self, spec: ProcessSpec) -> Child:
-        return Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork)
+        return Child(spec, self.layout.log_file(spec.name), self._forks.fork)
 
     def _start_child(self, child: Child) -> None:
         child.state.known_brokers = list(self._membership.brokers)
@@ -267,8 +276,59 @@ class Supervisor:
         if drill_lock.restore_dead(self.layout):
             self.say("a drill was killed; what it had changed is restored")
 
+    def _act(self, action: Action, names: list[str]) -> None:
+        """Begin to end these children. `_reap` starts them again, unless they are to stay down. Raises CliError to refuse."""
+        children = [child for child in self.children if child.spec.name in names]
+        if action is not Action.RELOAD:
+            self._check_request(action, names)
+        for child in children:
+            if action is Action.RELOAD and self._is_in_dev(child.spec.name):
+                self.say(f"{child.spec.name} keeps its code until you run {PROGRAM} dev again")
+            if action is not Action.RELOAD:
+                child.stays_stopped = action is Action.STOP
+            child.ask_to_end()
+        self._shown_errors.clear()
+        self._forks.refresh()
+        self._save()
+        signal.raise_signal(signal.SIGCHLD)  # This wakes the main loop, also if none of the children was running.
+
+    def _check_request(self, action: Action, names: list[str]) -> None:
+        if lock.holder(self.layout.drill_lock_file) is not None:
+            raise CliError("a drill or a change of the brokers is running; try again when it has ended")
+        for name in names:
+            if not any(child.spec.name == name for child in self.children):
+                raise CliError(f"the board was started without {name}; run {PROGRAM} down, and start it again")
+            if action is not Action.DEV and self._is_in_dev(name):
+                raise CliError(f"{name} runs under {PROGRAM} dev; end it in that terminal")
+
+    def _is_in_dev(self, name: str) -> bool:
+        return lock.holder(self.layout.dev_lock_file(name)) is not None
+
+    def _follow_request(self, child: Child, now: float) -> None:
+        """Advance a child that was asked to end: kill it when it is late, and once it has ended, keep it down or restart it."""
+        assert child.kill_at is not None
+        if child.process is not None and child.end_of() is None:
+            if now >= child.kill_at:
+                child.signal(signal.SIGKILL)
+            return
+        child.state.pid = None
+        if child.stays_stopped:
+            self._set_status(child, "stopped")
+        elif self._is_in_dev(child.spec.name):
+            self._set_status(child, "dev")
+        else:
+            if child.state.status == "dev":  # A library may have been edited meanwhile.
+                self._forks.refresh()
+            child.kill_at = None
+            child.restart_at = now
+
+    def _set_status(self, child: Child, status: str) -> None:
+        if child.state.status != status:
+            child.state.status = status
+            self._save()
+
     def _is_idle(self) -> bool:
-        is_ready = all(child.state.status == "ready" for child in self.children)
+        is_ready = all(child.state.status in ("ready", "stopped") for child in self.children)
         return is_ready and self._state_is_written and lock.holder(self.layout.drill_lock_file) is None
 
     def _note_ready(self) -> list[Child]:
@@ -284,6 +344,10 @@ class Supervisor:
         """Notice dead children, and restart those that are due and not held by a drill. `starting`: the board is not up yet."""
         now = time.monotonic()
         for child in self.children:
+            if child.kill_at is not None:
+                self._follow_request(child, now)
+            if child.kill_at is not None:  # It is still ending, or stays down.
+                continue
             if child.restart_at is None:
                 cause = child.end_of()
                 if cause is None:
@@ -324,13 +388,31 @@ class Supervisor:
         child.restart_at = now + child.backoff_seconds
         child.state.status, child.state.pid = "restarting", None
         child.state.restarts += 1
+        if self._reloader is not None and child.failed_starts and not starting:
+            self._wait_for_save(child, cause, now)
+            return
         self.say(f"{child.spec.name} died ({cause}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
         if child.failed_starts == FAILED_STARTS_MAX:
             self.say(f"{child.spec.name} keeps dying at start; retrying; {_tail(child)}")
         self._save()
 
+    def _wait_for_save(self, child: Child, cause: str, now: float) -> None:
+        """Show once why a reloaded child does not start. It is still retried now and then, since the cause may be an outage."""
+        child.restart_at = now + BACKOFF_MAX_SECONDS
+        self._save()
+        if child.failed_starts > 1:
+            return
+        message = f"{child.spec.name} does not start ({cause}); mend the error, and save"
+        error = child.log_tail(1)
+        if error not in self._shown_errors:
+            self._shown_errors.add(error)
+            message += f"; the end of {child.log_path}:\n{child.log_tail(TRACEBACK_LINES)}"
+        self.say(message)
+
     def _stop_all(self) -> None:
         """Send SIGTERM, later stages first; kill and report children that do not end in time. Never raises."""
+        if self._reloader is not None:
+            self._reloader.close()
         self._forks.close()
         self.state.phase = "stopping"
         self._save()

@@ -51,7 +51,7 @@ from servicekit.consuming.stalls import StallWatch
 from servicekit.consuming.topics import Topics
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
-from servicekit.runtime import crash_points, kafka_config
+from servicekit.runtime import crash_points, debug_mode, kafka_config
 from servicekit.runtime.linger import Linger
 from servicekit.runtime.project import bootstrap_servers, commit_interval_ms, consumer_stall_seconds, fetch_wait_ms, kafka_options
 from servicekit.telemetry.events import processed_batch, processing
@@ -66,6 +66,7 @@ QUIET_SECONDS = 0.1
 # A check may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.
 EARLY_SECONDS = 0.01
 METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS  # How soon new partitions of a topic are found.
+DEBUG_POLL_INTERVAL_MS = 3_600_000
 DEAD_IN_A_ROW_MAX = 20
 DEFAULT_RETRIES = RetryPolicy()
 TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
@@ -223,6 +224,8 @@ class GroupConsumer:
             "error_cb": self._on_error,
             **overrides,
         }
+        if debug_mode.is_on():  # A consumer that stands at a breakpoint keeps its partitions.
+            config.setdefault("max.poll.interval.ms", DEBUG_POLL_INTERVAL_MS)
         consumer = Consumer(failover.with_failover(config))
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()
         self._committing = self._lost_the_store = False

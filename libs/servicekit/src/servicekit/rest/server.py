@@ -70,7 +70,7 @@ class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annota
 
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
-    debug_mode.check_listener(host)
+    debug_mode.check_server(host)
     application = headers.bounded(get_wsgi_application())  # rejects overlong headers with 431
     sockets: dict[int, Any] = {}
     with bound(host, port):

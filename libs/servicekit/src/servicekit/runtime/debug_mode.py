@@ -5,8 +5,11 @@ A debug page shows source code and other people's data, so a service refuses thi
 
 import os
 from collections.abc import Mapping
+from importlib import import_module
 from ipaddress import ip_address
 from typing import NoReturn
+
+from django.conf import settings
 
 from servicekit.runtime import environment
 
@@ -39,10 +42,13 @@ def objection(variables: Mapping[str, str]) -> str | None:
     return None
 
 
-def check_listener(host: str) -> None:
-    """Exit if a server in this mode would listen to other machines. Under Compose, the published address decides that."""
-    if is_on() and not _is_loopback(os.environ.get(_PUBLISHED_VARIABLE) or host):
+def check_server(host: str) -> None:
+    """In this mode, exit if a server would listen to other machines, and raise at once if its views cannot be imported."""
+    if not is_on():
+        return
+    if not _is_loopback(os.environ.get(_PUBLISHED_VARIABLE) or host):  # Under Compose, the published address decides.
         refuse(f"other machines can reach this server (--host {host})")
+    import_module(settings.ROOT_URLCONF)
 
 
 def refuse(reason: str) -> NoReturn:

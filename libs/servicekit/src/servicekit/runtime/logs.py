@@ -18,7 +18,7 @@ class JsonFormatter(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         fields = {
-            "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
+            "time": _time(record),
             "level": record.levelname,
             "logger": record.name,
             "message": _QUERY_VALUE.sub(r"\1…", _message(record)),
@@ -33,12 +33,16 @@ class PlainFormatter(logging.Formatter):
     """Formats a log record for a person, in debug mode: one line, and below it any traceback as Python prints it."""
 
     def format(self, record: logging.LogRecord) -> str:
-        text = f"{self.formatTime(record, '%H:%M:%S')} {record.levelname} {record.name}: {_message(record)}"
+        text = f"{_time(record)} {record.levelname} {record.name}: {_message(record)}"
         if correlation_id := current_id():
             text += f" [{correlation_id}]"
         if record.exc_info:
             text += "\n" + self.formatException(record.exc_info)
         return _QUERY_VALUE.sub(r"\1…", text)
+
+
+def _time(record: logging.LogRecord) -> str:
+    return datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds")
 
 
 def _message(record: logging.LogRecord) -> str:

@@ -95,7 +95,7 @@ class _Server(uvicorn.Server):
 
 def serve(host: str, port: int) -> None:
     """Serve until SIGTERM or SIGINT, and finish the requests in progress. Raises CannotListen if binding fails."""
-    debug_mode.check_listener(host)
+    debug_mode.check_server(host)
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
