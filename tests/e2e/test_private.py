@@ -36,7 +36,7 @@ SHOWN = {
     *(f"web {path}" for path in ("/", "/b/<slug:slug>", "/a/<id:article_id>", "/search", "/feed.atom", "/notifications")),
     *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
-    *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>"),
+    *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>", "web /v1/home"),
 }
 Routes = dict[tuple[str, str], bool]
 

@@ -83,6 +83,7 @@ QUERIES = {
     "web /c/{comment_id}/reply": "?quote",
     "web /a/{article_id}/comments": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
+    "web /v1/home": "?page_size=4",
     "article /v1/articles": "?page_size=4",
     "read-view /v1/articles": "?page_size=4",
     "comment /v1/comments": "?article_id={article_id}&page_size=4",
@@ -137,6 +138,7 @@ LISTS = {
     "web /u/{name}": PostList(_on_the_writers_page, leaves_out_blocked=True),
     "web /popular": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
+    "web /v1/home": PostList(leaves_out_blocked=True),
     "web /feed.atom": PostList(),
     "web /b/{slug}.atom": PostList(_on_the_board),
     "web /popular.atom": PostList(is_ranking=True),
@@ -308,7 +310,7 @@ WITHOUT_TEXTS = {
         """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
-        /settings/second-factor /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
+        /settings/second-factor /v1/articles/{article_id}/views /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new
         /a/{article_id}/comments/latest /c/{comment_id} /c/{comment_id}/before /c/{comment_id}/below/{parent_id}

@@ -6,7 +6,7 @@ A service's settings module begins with `from servicekit.settings import *`, and
 import secrets
 from typing import Any
 
-from servicekit.runtime import debug_mode, environment, public_url, rest_settings
+from servicekit.runtime import cors_origins, debug_mode, environment, public_url, rest_settings
 
 # The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
@@ -23,8 +23,10 @@ COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db
 MIDDLEWARE = [
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
+    "servicekit.rest.cors.CorsMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
+    "servicekit.rest.unknown_names.UnknownNamesMiddleware",
 ]
 # These warnings of `manage.py check --deploy` do not apply to a JSON API with tokens: it has no page to be framed (W002), and no
 # cookie for CSRF (W003). HTTPS and HSTS are left to the reverse proxy (W004, W008).
@@ -51,6 +53,42 @@ REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 
 REST_FRAMEWORK, SPECTACULAR_SETTINGS = rest_settings.REST_FRAMEWORK, rest_settings.SPECTACULAR_SETTINGS
+
+# Calls from pages of other origins (`servicekit.rest.cors`). CORS_ALLOW_CREDENTIALS stays off, so they cannot use cookies.
+CORS_ALLOWED_ORIGINS = cors_origins.named()
+CORS_ALLOWS_LOOPBACK = cors_origins.is_learners_local_board()
+CORS_URLS_REGEX = "/v1/"
+CORS_PREFLIGHT_MAX_AGE = 600
+CORS_ALLOW_HEADERS = [
+    "accept",
+    "authorization",
+    "cache-control",
+    "content-type",
+    "idempotency-key",
+    "if-none-match",
+    "prefer",
+    "traceparent",
+    "tracestate",
+    "user-agent",
+    "x-correlation-id",
+    "x-requested-with",
+]
+CORS_EXPOSE_HEADERS = [
+    "Allow",
+    "Content-Disposition",
+    "ETag",
+    "Location",
+    "Preference-Applied",
+    "Retry-After",
+    "WWW-Authenticate",
+    "X-Correlation-Id",
+    "X-Evicted-Below",
+    "X-Projection-Age-Ms",
+    "X-Projection-Lag-Ms",
+    "X-Source",
+    "X-Unknown-Names",
+    "X-Version",
+]
 
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
 LOGGING: dict[str, Any] = {

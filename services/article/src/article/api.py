@@ -34,6 +34,7 @@ from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Art
 from article.polls_api import PollFields
 
 EDITABLE = (*POST_TEXTS, "poll")
+PAGE_MAX = 1000  # A page by number costs as much as the ids of all pages before it. A cursor has no such cost.
 
 
 def reading_field(*, required: bool = True) -> serializers.ChoiceField:
@@ -160,6 +161,13 @@ class ArticlePageQuery(PageQuery):
 
 class ArticleListQuery(ArticlePageQuery):
     board_id = IdField(required=False, help_text="Omit it for all boards.")
+    page = serializers.IntegerField(
+        min_value=1,
+        max_value=PAGE_MAX,
+        default=1,
+        help_text="The number of the page, counted from the cursor. Use cursors for further pages.",
+        error_messages={"max_value": "at most {max_value}; for further pages, send `next_cursor` as `cursor`"},
+    )
     view = ViewField()
 
 
@@ -219,12 +227,12 @@ class ArticlesView(APIView):
         with_content = query["view"] == FULL
         scope = scope_of(request)
         articles = selectors.article_list(
-            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=with_content, scope=scope
+            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=with_content, scope=scope, skip=(query["page"] - 1) * size
         )
         items, next_cursor = page(articles, size, lambda article: str(article.id))
         output = ArticleItemOutput if with_content else ShortItemOutput
         body = listed(output(items, many=True).data, next_cursor)  # type: ignore[arg-type]  # a list, with `many`
-        if query["cursor"] is None:
+        if query["cursor"] is None and query["page"] == 1:
             pinned: Any = selectors.pinned_list(board_id=query.get("board_id"), whole=with_content, scope=scope)
             body["pinned"] = output(pinned, many=True).data
         return Response(body)

@@ -83,17 +83,17 @@ def article_page(*, before_id: int | None, limit: int, scope: Scope = UNRESTRICT
 
 
 def article_list(
-    *, board_id: int | None, before_id: int | None, limit: int, whole: bool = False, scope: Scope = UNRESTRICTED
+    *, board_id: int | None, before_id: int | None, limit: int, whole: bool = False, scope: Scope = UNRESTRICTED, skip: int = 0
 ) -> list[Article]:
-    """Return a page of the public articles of one board, or of all boards, newest first.
+    """Return a page of the public articles of one board, or of all boards, newest first, after the first `skip`.
 
     Each has the annotation `beginning`, enough of its content for an excerpt. `content` is deferred unless `whole` is set.
     """
     filters = {} if board_id is None else {"board_id": board_id}
-    if scope.sees_all:
+    if scope.sees_all and skip == 0:
         return list(_newest(_public_with_beginning(whole=whole).filter(**filters), before_id, limit))
     return article_slice(
-        by_likes=False, like_count=0, skip=0, limit=limit, whole=whole, before_id=before_id, scope=scope, **filters
+        by_likes=False, like_count=0, skip=skip, limit=limit, whole=whole, before_id=before_id, scope=scope, **filters
     )
 
 

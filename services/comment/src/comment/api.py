@@ -135,8 +135,9 @@ def token_of(request: Request) -> str | None:
     return credentials_of(request)
 
 
-def _require_writable(request: Request, article_id: int) -> None:
-    articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=caller_of(request).is_staff)
+def _require_writable(request: Request, article_id: int, *, must_exist: bool = False) -> None:
+    by_staff = caller_of(request).is_staff
+    articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=by_staff, must_exist=must_exist)
 
 
 def _accessible_comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
@@ -161,10 +162,10 @@ class CommentsView(APIView):
     def post(self, request: Request) -> Response:
         """Write a comment, or a reply to the one that `parent_id` names.
 
-        410 for a deleted article, 403 for a hidden one, and for members also for a locked one.
+        404 for an article that never existed, 410 for a deleted one, 403 for a hidden one, and for members also for a locked one.
         """
         fields = CommentCreateInput.read(request)
-        _require_writable(request, fields["article_id"])
+        _require_writable(request, fields["article_id"], must_exist=True)
         caller = caller_of(request)
         comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **fields)
         return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)

@@ -39,10 +39,11 @@ class Access(Enum):
     HIDDEN = auto()
     GONE = auto()
     PRIVATE = auto()
+    NEVER_EXISTED = auto()  # It takes no new comments. Any that it got during an outage stay readable and editable.
 
     @property
     def may_read(self) -> bool:
-        return self in (Access.OPEN, Access.LOCKED, Access.READ_ONLY)
+        return self in (Access.OPEN, Access.LOCKED, Access.READ_ONLY, Access.NEVER_EXISTED)
 
 
 class ArticleHidden(APIException):
@@ -76,10 +77,12 @@ class Articles:
         *,
         to_write: bool = False,
         by_staff: bool = False,
+        must_exist: bool = False,
     ) -> None:
         """Raise NotFound, ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
         access = self.access([article_id], authorization, scope)[article_id]
-        if access == Access.PRIVATE:
+        # Both get the same response, so that a private article stays secret.
+        if access == Access.PRIVATE or (must_exist and access == Access.NEVER_EXISTED):
             raise NotFound(f"article not found: {article_id}")
         if access == Access.GONE:
             raise ArticleGone(f"article {article_id} is no longer available")
@@ -93,7 +96,7 @@ class Articles:
         return {article_id for article_id, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
     def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
-        """Return the access to up to 100 articles. One that never existed is OPEN, unless any board is private to `scope`."""
+        """Return the access to up to 100 articles. One that never existed is PRIVATE if any board is private to `scope`."""
         ids = set(article_ids)
         response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", ids, authorization)
         access_by_id = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
@@ -112,8 +115,9 @@ class Articles:
             gone_ids = view_response["deleted"] + stale_ids
             # read-view may lag or be empty, so only the article service can reopen an article that is cached as closed.
             view_access = {int(item["id"]): _open_or_locked(item) for item in view_response["items"]}
+            if_unknown = Access.OPEN if response is None else Access.NEVER_EXISTED  # read-view alone may just lag.
             for article_id in missing_ids:
-                last_known_access = self._closed.get(article_id, view_access.get(article_id, Access.OPEN))
+                last_known_access = self._closed.get(article_id, view_access.get(article_id, if_unknown))
                 access_by_id[article_id] = Access.GONE if str(article_id) in gone_ids else last_known_access
         else:  # Without read-view, an article that the article service lacks is deleted. With both down, use the cache.
             for article_id in missing_ids:
@@ -138,7 +142,7 @@ class Articles:
         if len(self._closed) > CACHE_ENTRIES_MAX:
             self._closed = {}
         for article_id, access in access_by_id.items():
-            if access == Access.OPEN:
+            if access in (Access.OPEN, Access.NEVER_EXISTED):
                 self._closed.pop(article_id, None)
             else:
                 # READ_ONLY is cached as HIDDEN, because the next caller may be somebody else.

@@ -60,6 +60,7 @@ INSTALLED_APPS = [
 MIDDLEWARE = [
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
+    "board_web.server.cors.CorsMiddleware",
     "board_web.proxy_health.ProxyHealthMiddleware",
     "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",
@@ -73,7 +74,13 @@ MIDDLEWARE = [
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "board_web.pages.middleware.PagesMiddleware",
     "board_web.ui.reading.ReadingMiddleware",
+    "servicekit.rest.unknown_names.UnknownNamesMiddleware",
 ]
+CORS_URLS_REGEX = r"""(?x)
+      /v1/
+    | / (?! (b|u)/ ) [a-z0-9-]+ /v1/  # Behind a service's name. The pages of a board or a member called v1 are not the API.
+    | /api/ [a-z]+ \.json $           # The API's documents.
+"""
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",

@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from servicekit.rest.cors import CorsMiddleware
 from servicekit.rest.problems import CONTENT_TYPE, as_json
 
 # The same limit as in nginx and Apache. Cookies get more, because browsers send those of all ports of a host in one header.
@@ -25,7 +26,7 @@ def bounded(application: Application) -> Application:
             if key.startswith(("HTTP_", "CONTENT_")) and len(value) > (limit := LENGTHS_MAX.get(key, LENGTH_MAX)):
                 name = key.removeprefix("HTTP_").replace("_", "-").title()
                 title = f"the header {name} may have {limit} characters; it has {len(value)}"
-                return _refuse(start_response, "431 Request Header Fields Too Large", "too_large", title)
+                return _refuse(environ, start_response, "431 Request Header Fields Too Large", "too_large", title)
         media_type, _, parameters = environ.get("CONTENT_TYPE", "").lower().partition(";")
         if "charset" in parameters:
             if media_type.strip() not in FORMS:
@@ -33,13 +34,16 @@ def bounded(application: Application) -> Application:
             # Every occurrence of "charset" must be "charset=utf-8", with or without quotes.
             elif parameters.count("charset") != parameters.replace('"', "").count("charset=utf-8"):
                 title = "a form must have charset=utf-8, or none"
-                return _refuse(start_response, "415 Unsupported Media Type", "unsupported_media_type", title)
+                return _refuse(environ, start_response, "415 Unsupported Media Type", "unsupported_media_type", title)
         return application(environ, start_response)
 
     return respond
 
 
-def _refuse(start_response: Any, status: str, code: str, title: str) -> list[bytes]:
+def _refuse(environ: dict[str, Any], start_response: Any, status: str, code: str, title: str) -> list[bytes]:
     body = json.dumps(as_json(int(status[:3]), code, title)).encode()
-    start_response(status, [("Content-Type", CONTENT_TYPE), ("Content-Length", str(len(body)))])
+    headers = [("Content-Type", CONTENT_TYPE), ("Content-Length", str(len(body)))]
+    if origin := environ.get("HTTP_ORIGIN"):
+        headers += CorsMiddleware.headers_for(environ["REQUEST_METHOD"], environ["PATH_INFO"], origin)
+    start_response(status, headers)
     return [body]

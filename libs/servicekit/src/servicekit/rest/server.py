@@ -16,6 +16,7 @@ from waitress.server import BaseWSGIServer, create_server
 from waitress.task import WSGITask
 
 from servicekit.rest import headers, problems
+from servicekit.rest.cors import CorsMiddleware
 from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
@@ -53,6 +54,8 @@ class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
         body = json.dumps(problems.as_json(503, "unavailable", problems.OVERLOADED)).encode()
         self.status, self.content_length = "503 Service Unavailable", len(body)
         self.response_headers = [("Content-Type", problems.CONTENT_TYPE), ("Retry-After", str(problems.RETRY_AFTER_SECONDS))]
+        origin = self.request.headers.get("ORIGIN")
+        self.response_headers += CorsMiddleware.headers_for(self.request.command, self.request.path, origin)
         self.complete = True
         self.write(b"" if self.request.command == "HEAD" else body)
 

@@ -21,5 +21,10 @@ SPECTACULAR_SETTINGS: dict[str, Any] = {
     "SERVE_INCLUDE_SCHEMA": False,
     # PATCH requests have their own serializers, which declare the optional fields.
     "COMPONENT_SPLIT_PATCH": False,
-    "POSTPROCESSING_HOOKS": [f"servicekit.rest.openapi.{name}" for name in ("add_title", "require_bodies", "add_problems")],
+    "POSTPROCESSING_HOOKS": [
+        "servicekit.rest.openapi.add_title",
+        "servicekit.rest.openapi.require_bodies",
+        "servicekit.rest.openapi.add_problems",
+        "servicekit.rest.unknown_names.describe",
+    ],
 }

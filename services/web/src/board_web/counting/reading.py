@@ -28,10 +28,13 @@ class Readers:
 
     def reads(self, request: HttpRequest, article_id: int) -> None:
         """Count this request as a view of the post, unless it comes from a bot, a prefetch or the page's own script."""
+        if request.headers.get("Sec-Fetch-Dest") != "empty":  # Browsers send this for fetch() calls.
+            self.count(request, article_id)
+
+    def count(self, request: HttpRequest, article_id: int) -> None:
+        """Count a view by this request's sender, unless it comes from a bot or a prefetch."""
         headers = request.headers
         if BOT.search(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
-            return
-        if headers.get("Sec-Fetch-Dest") == "empty":  # Browsers send this for fetch() calls.
             return
         with self._lock:
             if self._thread is None:

@@ -3,6 +3,7 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
+from board_web.pages import api
 from board_web.pages.views import accounts, admission, articles, comments, lists, polls, preferences, search, set_up
 
 app_name = "pages"
@@ -40,4 +41,6 @@ urlpatterns = [
     path("settings", declare(Rule.OPEN, preferences.show), name="settings"),
     path("settings/password", declare(Rule.OWN, accounts.change_password), name="change-password"),
     path("preferences", declare(Rule.OPEN, preferences.choose), name="preferences"),
+    path("v1/home", declare(Rule.POSTS, api.HomeView.as_view()), name="api-home"),
+    path("v1/articles/<id:article_id>/views", declare(Rule.POSTS, api.ViewsView.as_view()), name="api-views"),
 ]

@@ -12,6 +12,7 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest import unknown_names
 from servicekit.rest.fields import StringField, TimeField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
@@ -145,6 +146,7 @@ class PicturesView(UploadView):
         It is encoded again, upright and without metadata, and removed after two days unless a text of its owner has it.
         """
         receiving.require_whole(request)  # Raises NotTaken if the upload middleware has rejected and truncated the body.
+        unknown_names.check_form(request, PictureInput)
         fields = {**query_of(request, AltQuery), **body_of(request, PictureInput)}
         with fields["file"] as upload:  # Django closes the files of a form by itself, but not a file sent as the body.
             picture = adding.picture_add(_owner(request), upload, request.headers.get(IDEMPOTENCY_HEADER))
@@ -183,6 +185,7 @@ class FilesView(UploadView):
         It is stored unchanged, and removed after two days unless a text of its owner links it.
         """
         receiving.require_whole(request)
+        unknown_names.check_form(request, FileInput)
         fields = {**query_of(request, NameQuery), **body_of(request, FileInput)}
         with fields["file"] as upload:
             if "name" not in fields and not request.content_type.startswith("multipart/"):

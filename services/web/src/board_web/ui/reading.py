@@ -41,6 +41,8 @@ def reader_of(request: HttpRequest) -> User | None:
     except AuthenticationFailed:
         credentials = None
     caller = credentials[0] if credentials else None  # Without a valid token, the session decides.
+    if caller is None and getattr(getattr(view, "cls", None), "ignores_session", False):
+        return None
     # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
     user = User.objects.filter(id=caller.id, token_generation__lte=caller.generation).first() if caller else user_of(request)
     return user if user is not None and user.is_active else None

@@ -6,6 +6,7 @@ thread and returns a future; `part_or_none` waits for that future, and returns N
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import TypeVar
 from urllib.parse import urlencode
@@ -24,7 +25,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
-from board_web.clients.schemas import Article, ArticlePage, Comment, PopularArticle, ScoreWeights
+from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, ScoreWeights
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
@@ -64,7 +65,7 @@ def home(request: HttpRequest) -> HttpResponse:
     blocked = ids_blocked_by(user_of(request))
     size = HOME_NEWEST_MAX if sort == board.NEWEST and (blocked or below != ID_MAX) else HOME_NEWEST
     popular_future = part(board.popular) if is_first else None
-    drills_id = next((found["id"] for found in board.boards.all() if found["slug"] == board.DRILLS), None)
+    drills_id = _drills_id()
     newest_future = part(lambda: _page_outside(drills_id, size, sort, cursor))
     popular = part_or_none(popular_future) if popular_future is not None else []
     newest = part_or_none(newest_future)
@@ -94,6 +95,43 @@ def home(request: HttpRequest) -> HttpResponse:
         "behind_seconds": _lag_seconds(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
+
+
+@dataclass(frozen=True)
+class HomeLists:
+    items: list[Article]
+    next_cursor: str | None
+    sort: str
+    pinned: list[Article]
+    popular: list[PopularArticle] | None  # None while the popular service is down.
+    boards: list[Board]
+
+
+def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> HomeLists:
+    """Return what `home` shows, for a client without a session. Raises Unavailable if no service can list the posts."""
+    blocked = ids_blocked_by(user)
+    drills_id = _drills_id()
+    popular_future = part(board.popular) if cursor is None else None
+    page = _page_outside(drills_id, size, sort, cursor)
+    items = _without(blocked, page["items"])
+    next_cursor = page["next_cursor"]
+    if len(items) > size:  # Posts are left over only in the order by age, in which an id is a cursor.
+        items = items[:size]
+        next_cursor = items[-1]["id"]
+    pinned = _notices(_without(blocked, page.get("pinned", [])))
+    popular = part_or_none(popular_future) if popular_future is not None else []
+    if popular is not None:
+        popular = _outside(drills_id, _without(blocked, popular))[:HOME_POPULAR]
+
+    _add_names_and_boards([*pinned, *items, *(popular or [])])
+    add_views(pinned + items, user)
+    for articles in (pinned, items):  # Together they could be more than the comment service counts at once.
+        leave_out(blocked, articles, user)
+    return HomeLists(items, next_cursor, page["sort"], pinned, popular, board.boards.for_people())
+
+
+def _drills_id() -> str | None:
+    return next((found["id"] for found in board.boards.all() if found["slug"] == board.DRILLS), None)
 
 
 def _page_outside(drills_id: str | None, size: int, sort: str, cursor: str | None) -> ArticlePage:
