@@ -53,3 +53,19 @@ def test_the_cursors_of_a_large_board_continue_from_cached_ones(monkeypatch: pyt
     Article.objects.filter(id=2).delete()
     Article.objects.bulk_create(Article(id=number, **common) for number in range(9, 12))
     assert selectors.article_cursors(every=3, limit=10) == [4, 7, 10]
+
+
+@pytest.mark.usefixtures("database")
+def test_the_list_gives_the_page_with_the_requested_number() -> None:
+    def listed(**query: Any) -> tuple[list[int], str | None]:
+        body = Client().get("/v1/articles", {"page_size": 2, **query}).json()
+        assert ("pinned" in body) == (query == {"page": 1})
+        return [int(item["id"]) for item in body["items"]], body["next_cursor"]
+
+    common = {"writer_id": 1, "created_at": timezone.now(), "modified_at": timezone.now()}
+    Article.objects.bulk_create(Article(id=number, board_id=number % 2 + 1, **common) for number in range(1, 6))
+    assert [listed(page=number) for number in (1, 2, 3, 1000)] == [([5, 4], "4"), ([3, 2], "2"), ([1], None), ([], None)]
+    assert listed(page=2, board_id=2) == ([1], None)
+    assert listed(page=2, cursor=5) == ([2, 1], None)
+    for wrong in (0, 1001, "two", ""):
+        assert Client().get("/v1/articles", {"page": wrong}).json()["errors"][0]["field"] == "page"

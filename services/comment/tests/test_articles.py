@@ -114,9 +114,20 @@ def test_lagging_read_view_does_not_reopen_a_hidden_article(others: BoardService
     assert write(post["id"]).status_code == 201
 
 
-def test_an_article_that_was_never_written_takes_comments(others: BoardServices) -> None:
-    """An unknown article id is accepted; only an article that is known to be deleted or hidden is closed."""
-    assert read_results(Client(), write("123").json()) == ({200}, [1, 1, 1])
+def test_an_article_that_never_existed_takes_comments_only_while_the_article_service_is_down(others: BoardServices) -> None:
+    assert write("123").status_code == 404
+    assert not Comment.objects.exists()
+    others.down = {"article"}
+    comment = write("123").json()
+    others.down = set()
+    assert write("123", parent_id=comment["id"]).status_code == 404
+    assert read_results(Client(), comment) == ({200}, [1, 1, 1])
+    assert client_of(WRITER).patch(f"/v1/comments/{comment['id']}", {"content": "other"}, JSON).status_code == 200
+
+
+def test_a_new_article_takes_comments_before_read_view_has_it(others: BoardServices) -> None:
+    others.hold()
+    assert write(others.article()["id"]).status_code == 201
 
 
 def test_paging_a_writers_comments_skips_those_of_hidden_articles(others: BoardServices) -> None:

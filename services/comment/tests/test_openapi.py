@@ -62,7 +62,7 @@ def test_document_declares_string_ids_date_times_and_maximum_lengths(document: A
 
 def test_parameters_have_their_bounds_and_defaults(document: Any) -> None:
     parameters = {parameter["name"]: parameter for parameter in document["paths"]["/v1/comments"]["get"]["parameters"]}
-    assert parameters.keys() == {"article_id", "page_size", "cursor"}
+    assert parameters.keys() == {"article_id", "page_size", "cursor", "Prefer"}
     assert [name for name, parameter in parameters.items() if parameter.get("required")] == ["article_id"]
     assert parameters["page_size"]["schema"] == {"type": "integer", "minimum": 1, "maximum": 100, "default": 20}
 

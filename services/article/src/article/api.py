@@ -227,7 +227,12 @@ class ArticlesView(APIView):
         with_content = query["view"] == FULL
         scope = scope_of(request)
         articles = selectors.article_list(
-            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=with_content, scope=scope, skip=(query["page"] - 1) * size
+            board_id=query.get("board_id"),
+            before_id=query["cursor"],
+            limit=size + 1,
+            whole=with_content,
+            scope=scope,
+            skip=(query["page"] - 1) * size,
         )
         items, next_cursor = page(articles, size, lambda article: str(article.id))
         output = ArticleItemOutput if with_content else ShortItemOutput

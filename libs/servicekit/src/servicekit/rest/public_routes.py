@@ -4,7 +4,6 @@ import re
 import sys
 import tomllib
 from functools import cache
-from importlib import import_module
 from pathlib import Path
 
 from django.conf import settings
@@ -12,19 +11,17 @@ from django.conf import settings
 PLACEHOLDERS = {"{id}": "[0-9]+", "{name}": "[^/]+"}
 
 
-def manifests(package: Path) -> dict[str, Path]:
-    """Return by name each service's pyproject.toml in a checkout, or else the copy that its wheel has installed (pdm_build.py).
-
-    `package` is the directory of any service's package.
-    """
-    project = package.parent.parent
-    if package.parent.name == "src" and (project / "pyproject.toml").is_file():
-        return {path.parent.name: path for path in project.parent.glob("*/pyproject.toml")}
-    installed: dict[str, Path] = {}
-    for directory in sys.path:
-        for path in Path(directory).glob("board_services/*/service.toml"):
-            installed.setdefault(path.parent.name, path)
-    return installed
+def manifests() -> dict[str, Path]:
+    """Return each service's pyproject.toml in a checkout, or else the copy that its wheel has installed (pdm_build.py)."""
+    by_name: dict[str, Path] = {}
+    for entry in map(Path, sys.path):
+        if entry.match("services/*/src"):
+            paths = entry.parent.parent.glob("*/pyproject.toml")
+        else:
+            paths = entry.glob("board_services/*/service.toml")
+        for path in paths:
+            by_name.setdefault(path.parent.name, path)  # The first on `sys.path` counts, as for a module.
+    return by_name
 
 
 def declared_in(manifest: Path) -> list[str]:
@@ -45,8 +42,7 @@ def is_public(own_path: str) -> bool:
 @cache
 def _own_patterns() -> list[re.Pattern[str]]:
     name = settings.SERVICE.replace("_", "-")
-    package = Path(import_module(settings.SERVICE).__path__[0]).resolve()
-    manifest = manifests(package).get(name)
+    manifest = manifests().get(name)
     if manifest is None:
         return []
     own_routes = [route[route.index("/v1/") :] for route in declared_in(manifest)]  # Without a leading /NAME.

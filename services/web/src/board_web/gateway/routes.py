@@ -6,16 +6,13 @@
 import functools
 import os
 import re
-import sys
-import tomllib
 from dataclasses import dataclass
-from pathlib import Path
 
 from django.conf import settings
+from servicekit.rest import public_routes
 from servicekit.runtime import environment
 
 WEB = "web"
-PLACEHOLDERS = {"{id}": "[0-9]+", "{name}": "[^/]+"}
 OPENAPI_PARAMETER = re.compile(r"\{\w+\}")
 
 
@@ -51,33 +48,20 @@ class Service:
 
     @functools.cached_property
     def _pattern(self) -> re.Pattern[str]:
-        return re.compile("|".join(_expression(route) for route in self.routes))
+        return re.compile("|".join(public_routes.expression(route) for route in self.routes))
 
 
 @functools.cache
 def services() -> dict[str, Service]:
     """Return, by name, the services that declare public routes and whose address is known. Web is one of them."""
     found = {}
-    for name, manifest in sorted(_manifests().items()):
-        table = tomllib.loads(manifest.read_text("utf-8")).get("tool", {}).get("board", {})
-        if not table.get("routes"):
+    for name, manifest in sorted(public_routes.manifests().items()):
+        declared = public_routes.declared_in(manifest)
+        if not declared:
             continue
         if url := _url(name):
-            found[name] = Service(name, url, tuple(table["routes"]))
+            found[name] = Service(name, url, tuple(declared))
     return found
-
-
-def _manifests() -> dict[str, Path]:
-    """Return each service's pyproject.toml in a checkout, or else the copy that its wheel has installed (pdm_build.py)."""
-    manifests: dict[str, Path] = {}
-    for entry in map(Path, sys.path):
-        if entry.match("services/*/src"):
-            paths = entry.parent.parent.glob("*/pyproject.toml")
-        else:
-            paths = entry.glob("board_services/*/service.toml")
-        for path in paths:
-            manifests.setdefault(path.parent.name, path)  # The first on `sys.path` counts, as for a module.
-    return manifests
 
 
 def _url(name: str) -> str:
@@ -89,7 +73,3 @@ def _url(name: str) -> str:
         return environment.url(variable, ("http", "https"))
     default = str(getattr(settings, variable, ""))
     return default if default.startswith("http") else ""
-
-
-def _expression(route: str) -> str:
-    return "/".join(PLACEHOLDERS.get(segment, re.escape(segment)) for segment in route.split("/"))

@@ -32,6 +32,7 @@ from board_web.live.stream import Streams
 from board_web.mail import smtp
 from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
+from board_web.server.cors import CrossOrigin
 from board_web.server.protocol import BoundedHeadProtocol
 from board_web.site.current import current
 from board_web.site.mode import is_club
@@ -120,7 +121,8 @@ def serve(host: str, port: int) -> None:
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(
             ServeStaticASGI(
-                Streams(Gateway(Uploads(RequestThreads(application))), feed, pages),  # Each layer passes on what is not its own.
+                # Each layer passes on what is not its own.
+                CrossOrigin(Streams(Gateway(Uploads(RequestThreads(application))), feed, pages)),
                 root=None if settings.DEBUG else settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,
