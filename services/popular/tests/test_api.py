@@ -90,4 +90,4 @@ def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> Non
 def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     assert set(paths) == {"/v1/popular", "/v1/comparison", "/v1/replays"}
-    assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date"]
+    assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "Prefer"]
