@@ -221,7 +221,10 @@ class ArticlesView(APIView):
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
     def get(self, request: Request) -> Response:
-        """The articles of a board, or of all boards, newest first."""
+        """The articles of a board, or of all boards, newest first.
+
+        `/v1/home` also has the writers' names, and the counts of comments and views.
+        """
         query = query_of(request, ArticleListQuery)
         size = query["page_size"]
         with_content = query["view"] == FULL
