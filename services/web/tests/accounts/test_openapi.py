@@ -17,6 +17,9 @@ def test_openapi_document_is_valid_and_lists_every_operation(tmp_path: Path) -> 
         for method, operation in operations.items()
     }
     assert served == {
+        ("/v1/home", "get"): {"200", "default"},
+        ("/v1/articles/{article_id}/views", "get"): {"200", "default"},
+        ("/v1/articles/{article_id}/views", "post"): {"202", "default"},
         ("/v1/accounts", "post"): {"201", "202", "default"},
         ("/v1/accounts/me/data", "get"): {"200", "default"},
         ("/v1/console/groups", "get"): {"200", "default"},

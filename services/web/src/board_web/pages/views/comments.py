@@ -158,7 +158,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _require_article(article_id: int, user: User) -> None:
-    """Raise Refused if the post does not exist or is hidden. The comment service would accept a comment on an unknown post."""
+    """Raise Refused if the post does not exist or is hidden."""
     try:
         board.article_source(article_id, user)
     except Refused as refusal:
