@@ -4,6 +4,7 @@ from typing import Any
 
 import requests
 from exercises import ACCOUNT, TIMEOUT_SECONDS, Reader, apply_diff, is_diff, sections
+from getting_started import PYTHON
 from waiting import wait_until
 
 PAGE = "docs/add-a-field.md"
@@ -16,7 +17,12 @@ def add_the_field(reader: Reader) -> None:
     assert reader.submit("/b/free/new", {"board": "free", "title": "cormorant", "content": "An older post"}).history
     wait_until(lambda: _found(reader, "cormorant") == ["An older post"], "the older post in the index")
 
-    _introduction, *others = sections(reader.way, PAGE)
+    _introduction, declaration, *others = sections(reader.way, PAGE)
+    for diff in declaration:
+        apply_diff(reader.root, diff)
+    # A reader is slow enough for the board to run the first step alone.
+    logs = "./board logs search-worker" if reader.way == PYTHON else "docker compose logs search-worker"
+    wait_until(lambda: "add it to Entry" in reader.run(logs), "search to name the missing step")
     for steps in others:
         for step in steps:
             if is_diff(step):
@@ -26,6 +32,7 @@ def add_the_field(reader: Reader) -> None:
     wait_until(lambda: _runs_the_new_code(reader), "the new code")
     _use_the_subtitle(reader)
     assert _found(reader, "cormorant") == ["An older post"]
+    assert "There are no dead letters." in reader.get("/console/dead-letters").text
 
 
 def _runs_the_new_code(reader: Reader) -> bool:
