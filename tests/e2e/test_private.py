@@ -1,19 +1,20 @@
 """Leak test: a guest, a suspended member and a member request a private post on every route of every service.
 
 The site, and each forum in it (also called a board), has a `reading` policy: "everybody", "members" or "staff". `routes` maps
-each (service, URL pattern) to whether the route declares a rule for who may read it.
+each (service, URL pattern) to whether the route declares a rule for who may read it. Public routes are requested both at
+their service's port and at the board's address.
 """
 
 import re
 import secrets
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 import pytest
 import requests
 from board_cli.drills import drill_lock
-from board_routes import list_routes
+from board_cli.services import SERVICES
+from board_routes import list_routes, public_path, urls_of
 from photos import photo
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, embedded_board
 from waiting import wait_until
@@ -38,6 +39,7 @@ SHOWN = {
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
     *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>", "web /v1/home"),
 }
+SHOWN |= {f"forwarded {route}" for route in SHOWN if not route.startswith("web ")}
 Routes = dict[tuple[str, str], bool]
 
 
@@ -55,6 +57,28 @@ def routes(board: EmbeddedBoard) -> Routes:
 
 def test_every_route_has_a_reading_rule(routes: Routes) -> None:
     assert [route for route, has_rule in routes.items() if not has_rule] == [], "wrap the view in `declare` in its urls.py"
+
+
+def test_the_boards_address_serves_exactly_the_declared_routes(board: EmbeddedBoard, routes: Routes) -> None:
+    published = set()
+    for service, route in routes:
+        if not route.startswith("/v1/"):
+            continue
+        path = re.sub(r"<.*?>", "1", route)
+        public = public_path(service, path)
+        if public is None:
+            assert service != "web", f"the chart's Ingress publishes {route}, so add it to web's `routes`"
+            assert trace(board.urls["web"] + path) == trace(f"{board.urls['web']}/{service}{path}") == (404, None), route
+        else:
+            assert trace(board.urls["web"] + public) == trace(board.urls[service] + path), route
+            published.add(public)
+    assert published == {re.sub(r"\{\w+\}", "1", route) for service in SERVICES.values() for route in service.routes}
+
+
+def trace(url: str) -> tuple[int, str | None]:
+    """TRACE changes nothing, and the header Allow shows which view has answered."""
+    response = requests.request("TRACE", url, timeout=ANSWER_TIMEOUT_SECONDS)
+    return response.status_code, response.headers.get("Allow")
 
 
 class Person:
@@ -138,7 +162,8 @@ def write_secret_post(board: EmbeddedBoard, on: dict[str, str], mentioned: Perso
         values["subject_id"] = comment["id"] if "/comment/" in route else post["id"]
         path = re.sub(r"<\w+:(\w+)>", lambda part: values.get(part[1], "1"), route + QUERIES.get(route, ""))
         if route not in SKIPPED:
-            urls[f"{service} {route}"] = board.urls[service] + uploads.get(route, path)
+            for way, url in urls_of(board.urls, service, uploads.get(route, path)).items():
+                urls[f"{way} {route}"] = url
     return post["id"], urls
 
 
@@ -160,6 +185,9 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
     club.change("PUT", "reading", site="members")
     wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")
     require_hidden(guest)
+    only_session = Person(board).join()
+    only_session.headers = {}
+    assert only_session.finds({route: url for route, url in urls.items() if "/v1/" in route or route == "web /"}) == {"web /"}
     with requests.get(f"{board.urls['web']}/live", stream=True, timeout=ANSWER_TIMEOUT_SECONDS) as stream:
         assert not stream.ok
 
@@ -201,16 +229,19 @@ def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board:
     )
     wait_until(lambda: member.request(f"{board.urls['web']}/a/{post}").status_code == 404, "web")
 
-    def response_to(person: Person, method: str, service: str, route: str, post: str, comment: str) -> tuple[Any, ...]:
-        """Return the status and the text of a response, with headers, and with ids and random tokens masked."""
+    def responses_to(person: Person, method: str, service: str, route: str, post: str, comment: str) -> list[tuple[int, str]]:
         subject = comment if "/comment/" in route or route == "/v1/comments/states" else post
         values = {"article_id": post, "subject_id": subject, "comment_id": comment, "parent_id": comment}
         path = re.sub(r"<\w+:(\w+)>", lambda part: values.get(part[1], "1"), route)
         query = ID_QUERY.format(post=post, comment=comment, subject=subject, since=f"{post}-0" if route.endswith("/new") else 0)
         fields = {name: value.format(post=post) for name, value in ID_FIELDS.items()}
-        response = person.attempt(method, board.urls[service] + path + query, fields)
+        urls = urls_of(board.urls, service, path + query).values()
+        return [masked(person.attempt(method, url, fields), post, comment) for url in urls]
+
+    def masked(response: requests.Response, post: str, comment: str) -> tuple[int, str]:
+        """Return the status and the text of a response, with headers, and with ids and random tokens masked."""
         # The headers about the projection's lag come and go with time.
-        sent = {name.lower(): value for name, value in response.headers.items() if not name.startswith("X-Projection")}
+        sent = {name.lower(): value for name, value in response.headers.items() if not name.lower().startswith("x-projection")}
         headers = sorted((name, name in CHANGING_HEADERS or value) for name, value in sent.items())
         text = re.sub(r'"csrfmiddlewaretoken" value="\w+"|[0-9a-f-]{36}', "", f"{headers}\n{response.text}")
         return response.status_code, text.replace(post, "POST").replace(comment, "COMMENT")
@@ -222,9 +253,9 @@ def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board:
             continue
         writes = ("POST",) if service == "web" else ("POST", "PUT", "PATCH", "DELETE")
         for person, method in ((guest, "GET"), (member, "GET"), *((member, method) for method in writes)):
-            private = response_to(person, method, service, route, post, comment)
-            unknown = response_to(person, method, service, route, str(int(post) + 1), str(int(comment) + 1))
-            assert private[0] < 500, (service, route, method)
+            private = responses_to(person, method, service, route, post, comment)
+            unknown = responses_to(person, method, service, route, str(int(post) + 1), str(int(comment) + 1))
+            assert all(status < 500 for status, _ in private), (service, route, method)
             if private != unknown:
                 different[service, route, method, person is member] = private, unknown
     assert different == {}

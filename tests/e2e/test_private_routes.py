@@ -6,7 +6,9 @@ test user's token), and `made` also asserts success and returns the JSON.
 
 import secrets
 
-from running_board import EmbeddedBoard
+import requests
+from board_routes import urls_of
+from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
 
@@ -28,12 +30,11 @@ def test_post_moved_to_a_staff_board_is_hidden_before_its_event_is_consumed(own_
         ],
         "search": [f"search?q={word}"],
     }
+    urls = [url for service in paths for path in paths[service] for url in urls_of(board.urls, service, f"/v1/{path}").values()]
 
     def shown(headers: dict[str, str]) -> set[bool | None]:
         """Return whether each route shows the word, as a set: {True} means that all do. A server error adds None."""
-        responses = [
-            board.ask(service, "GET", path, headers=headers) for service, service_paths in paths.items() for path in service_paths
-        ]
+        responses = [requests.get(url, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS) for url in urls]
         # The search response repeats its query, so that field is blanked.
         return {word in str(response.json() | {"query": ""}) if response.status_code < 500 else None for response in responses}
 

@@ -1,9 +1,11 @@
 """Lists the routes of a board's services. Unlike an OpenAPI document, this includes pages and internal routes."""
 
 import json
+import re
 import subprocess
 
 from board_cli.deployment.layout import Layout
+from board_cli.routes import expression
 from board_cli.services import SERVICES
 
 LIST_ROUTES = """
@@ -28,3 +30,20 @@ def list_routes(layout: Layout) -> dict[tuple[str, str], bool]:
         listed = subprocess.check_output(command, cwd=service.directory, env=layout.service_env(service))
         found |= {(name, route): has_rule for route, has_rule in json.loads(listed).items()}
     return found
+
+
+def public_path(service: str, path: str) -> str | None:
+    """Return where the board's address serves this path of the service, or None if it is internal. A query is kept."""
+    for candidate in (path, f"/{service}{path}"):
+        if any(re.fullmatch(expression(route), candidate.partition("?")[0]) for route in SERVICES[service].routes):
+            return candidate
+    return None
+
+
+def urls_of(addresses: dict[str, str], service: str, path: str) -> dict[str, str]:
+    """Return the path's URL at the service's own port, and under the key "forwarded SERVICE" that through web, if any."""
+    urls = {service: addresses[service] + path}
+    forwarded = public_path(service, path)
+    if service != "web" and forwarded is not None:
+        urls[f"forwarded {service}"] = addresses["web"] + forwarded
+    return urls

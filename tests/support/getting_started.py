@@ -54,8 +54,7 @@ class Shell:
 
     def run(self, command: str) -> str:
         """Assert that the command succeeds, and return its standard output with unchanged line ends."""
-        for port, service in {8001: "article", 8003: "popular", 8004: "read-view"}.items():
-            command = command.replace(f"localhost:{port}/", f"localhost:{self.urls[service].rpartition(':')[2]}/")
+        command = command.replace("localhost:8000/", f"localhost:{self.urls['web'].rpartition(':')[2]}/")
         done = subprocess.run(
             ["sh", "-ec", command],
             cwd=ROOT,
