@@ -87,6 +87,7 @@ COPY --from=wheel /wheel /wheel
 # A new volume takes over whom these directories belong to.
 RUN pip install --quiet --no-index --no-deps /wheel/*.whl && \
     install -d -o board /keys/public /keys/private /data /data/ledger /drill-key /brokers/broker-1 /brokers/broker-4
+COPY --from=scripts /opt/board /opt/board
 
 FROM code AS service
 # Packages that only development needs; docker-compose.dev.yml names them.
@@ -95,7 +96,6 @@ RUN [ -z "$TOOLS" ] || pip install --quiet -c constraints.txt $TOOLS
 ARG MEMBER
 WORKDIR /app/services/${MEMBER}
 COPY --chown=board services/${MEMBER}/manage.py ./
-COPY --from=scripts /opt/board /opt/board
 USER board
 ENTRYPOINT ["python3", "manage.py"]
 CMD ["web", "--host", "0.0.0.0", "--port", "8000"]

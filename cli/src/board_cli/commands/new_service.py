@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
-from board_cli.compose import listings
+from board_cli.compose import generator, listings
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import HOST, PORT_BASE
 from board_cli.errors import CliError
@@ -18,7 +18,8 @@ from board_cli.terminal import Terminal
 def run(arguments: argparse.Namespace) -> int:
     name, say = arguments.name, Terminal().say
     try:
-        names.check(name, (ROOT / "docker-compose.yml").read_text("utf-8"))
+        variables, _, _ = generator.ROLES_FILE.read_text("utf-8").partition("\nservices:\n")
+        names.check(name, generator.FILE.read_text("utf-8") + variables)
         port = free_port(SERVICES.values())
         changed = _write(name, port)
     except OSError as error:

@@ -33,10 +33,15 @@ def update() -> list[Path]:
 
 def renewed(services: Sequence[Service]) -> dict[Path, str]:
     """Return the text that each file must have with these services. Raises CliError if one has lost its generated lines."""
-    head, _, tail = _around(generator.FILE, ADDRESSES)
-    if generator.END not in tail.partition(generator.BEGIN)[2]:
+    compose_text = generator.FILE.read_text("utf-8")
+    if generator.END not in compose_text.partition(generator.BEGIN)[2]:
         raise _damaged(generator.FILE)
-    texts = {generator.FILE: generator.renewed(head + _addresses(services) + tail, services)}
+    if ADDRESSES.search(compose_text):
+        raise CliError(f"{generator.FILE.name} is that of an earlier release; take this release's, as docs/upgrading.md says")
+    texts = {generator.FILE: generator.renewed(compose_text, services)}
+    texts[generator.DETAILS_FILE] = generator.details(services)
+    head, _, tail = _around(generator.ROLES_FILE, ADDRESSES)
+    texts[generator.ROLES_FILE] = head + _addresses(services) + tail
     texts[generator.SCALE_FILE] = generator.scale_override(services)
     head, entries, tail = _around(VALUES, CHART_SERVICES)
     texts[VALUES] = head + _chart_entries(entries, services) + tail

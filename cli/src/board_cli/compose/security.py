@@ -2,6 +2,7 @@
 
 Usage: `python -m board_cli.compose.security start|renew|acls`. The other containers always read the same files, which are empty
 on an unsecured ("plain") board. So one docker-compose.yml serves both kinds, and the choice between them is stored in a volume.
+`start` and `renew` run with only the broker's dependencies installed.
 """
 
 import os
@@ -37,7 +38,7 @@ def start(places: Secrets, keys: Path, brokers: Path) -> None:
     if is_secure:
         _secure(places)
     else:
-        clients_files = [places.of(user) / name for user in (ADMIN, *SERVICES) for name in (CLIENT_FILE, VALKEY_PASSWORD_FILE)]
+        clients_files = [places.of(user) / name for user in _clients(places) for name in (CLIENT_FILE, VALKEY_PASSWORD_FILE)]
         for path in (_environment_file(places), places.valkey_file, *clients_files):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"")
@@ -53,10 +54,16 @@ def renew(places: Secrets, keys: Path) -> None:
         _make_readable(places, keys)
 
 
+def _clients(places: Secrets) -> list[str]:
+    """Return the users to write files for. The image of `secrets` has no service installed, so the mounted volumes name them."""
+    mounted = [directory.name for directory in places.root.glob("services/*")]
+    return [ADMIN, *sorted({*SERVICES, *mounted})]
+
+
 def _secure(places: Secrets) -> None:
     from board_cli.securing import files  # noqa: PLC0415 - a plain board makes no certificates
 
-    files.write(places, HOSTS, tuning={})
+    files.write(places, HOSTS, tuning={}, clients=_clients(places))
     variables = {f"KAFKA_{name.upper().replace('.', '_')}": value for name, value in places.broker_settings(LISTENERS).items()}
     lines = [f"export {name}={shlex.quote(value)}\n" for name, value in variables.items()]
     files.put(_environment_file(places), "".join(lines) + f'export KAFKA_OPTS="${{KAFKA_OPTS:-}} {places.jaas_option}"\n')

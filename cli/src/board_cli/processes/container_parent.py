@@ -105,6 +105,7 @@ class Parent:
 
     def _supervise(self) -> int | None:
         """Reap the child, and start it if it should run. Return an exit status if the container should exit."""
+        self._reap_orphans()
         if self._child is not None:
             code = self._child.poll()
             if code is None:
@@ -120,6 +121,16 @@ class Parent:
         if self._is_leased(START) or not self._on_demand:
             self._child = subprocess.Popen(self._command, stderr=self._log_writer)
         return None
+
+    def _reap_orphans(self) -> None:
+        """A container's first process inherits every orphan, which stays a zombie until it is waited for."""
+        with contextlib.suppress(ChildProcessError):  # There is no child at all.
+            while True:
+                pid, status = os.waitpid(-1, os.WNOHANG)
+                if pid == 0:
+                    return
+                if self._child is not None and pid == self._child.pid:
+                    self._child.returncode = os.waitstatus_to_exitcode(status)  # Popen cannot wait for it a second time.
 
     def _is_leased(self, action: str) -> bool:
         return any(client.action == action for client in self._clients.values())

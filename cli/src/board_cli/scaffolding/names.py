@@ -35,7 +35,7 @@ def package_of(name: str) -> str:
 
 
 def check(name: str, compose_text: str) -> None:
-    """Raise CliError unless a new service may have this name. `compose_text` is that of docker-compose.yml."""
+    """Raise CliError unless a new service may have this name. `compose_text` is that of the Compose files."""
     if not NAME.fullmatch(name):
         similar = re.sub(r"[\s_]+", "-", name.strip().lower())
         example = similar if NAME.fullmatch(similar) else "word-count"
@@ -50,7 +50,7 @@ def _conflict(name: str, compose_text: str) -> str | None:
     """Return what has this name already, as the rest of a sentence that begins with the name."""
     package = package_of(name)
     in_checkout = {package_of(path.stem) for directory in NAMING_DIRECTORIES for path in (ROOT / directory).glob("*")}
-    in_compose = rf"^  {name}(-client|-password)?:|&{name}-environment\b|\b{package.upper()}_(URL|PORT)\b"
+    in_compose = rf"^  {name}(-client|-password)?:|\b{package.upper()}_(URL|PORT)\b"
     affixes = [*filter(name.startswith, RESERVED_PREFIXES), *filter(name.endswith, RESERVED_SUFFIXES)]
     is_module = package in sys.stdlib_module_names or find_spec(package) is not None
     conflicts = [

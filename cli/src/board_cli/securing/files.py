@@ -29,7 +29,7 @@ SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
 CLIENTS = (ADMIN, *SERVICES)  # ADMIN is the user of the operator's commands; NODE is that of the brokers among each other.
 
 
-def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> None:
+def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str], clients: Sequence[str] = CLIENTS) -> None:
     """Write the passwords, certificates and client properties of a board.
 
     `hosts` are those of the board's own brokers; without any, only Valkey is secured. `tuning` is added to the properties of
@@ -37,10 +37,10 @@ def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> N
     """
     for directory in (places.root, places.authority):
         _make(directory)
-    passwords = _passwords(places.authority / "passwords.json")
+    passwords = _passwords(places.authority / "passwords.json", clients)
     # A Valkey ACL line: `#` precedes the password's SHA-256, and the rest allows all keys, channels and commands.
     put(places.valkey_file, f"user default on #{hashlib.sha256(passwords[VALKEY].encode()).hexdigest()} ~* &* +@all\n")
-    for user in CLIENTS:
+    for user in clients:
         put(places.of(user) / VALKEY_PASSWORD_FILE, passwords[VALKEY] + "\n")
     if not hosts:
         return
@@ -48,8 +48,8 @@ def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> N
     trusted = authority.path.read_text()
     put(places.trust_store, trusted)
     put(places.key_store, authority.issue("broker", hosts, days=CERTIFICATE_DAYS).path.read_text())
-    put(places.jaas_file, _jaas(passwords))
-    for user in CLIENTS:
+    put(places.jaas_file, _jaas(passwords, clients))
+    for user in clients:
         put(places.of(user) / CLIENT_FILE, render_properties(tuning) + _client(user, passwords[user], trusted))
 
 
@@ -63,20 +63,20 @@ def _make(directory: Path) -> None:
     directory.chmod(0o700)  # A copied directory may have lost its mode.
 
 
-def _passwords(path: Path) -> dict[str, str]:
+def _passwords(path: Path, clients: Sequence[str]) -> dict[str, str]:
     """Read the stored passwords, and replace missing or damaged ones. That is safe, because no stored data depends on them."""
     try:
         stored = json.loads(path.read_text())
         kept = {user: password for user, password in stored.items() if re.fullmatch(r"[\w-]{16,}", password, re.ASCII)}
     except (FileNotFoundError, ValueError, AttributeError, TypeError):
         kept = {}
-    passwords = {user: kept.get(user) or secrets.token_hex(PASSWORD_BYTES) for user in (VALKEY, NODE, *CLIENTS)}
+    passwords = {user: kept.get(user) or secrets.token_hex(PASSWORD_BYTES) for user in (VALKEY, NODE, *clients)}
     put(path, json.dumps(passwords, indent=1) + "\n")
     return passwords
 
 
-def _jaas(passwords: Mapping[str, str]) -> str:
-    users = "".join(f'\n    user_{user}="{passwords[user]}"' for user in (NODE, *CLIENTS))
+def _jaas(passwords: Mapping[str, str], clients: Sequence[str]) -> str:
+    users = "".join(f'\n    user_{user}="{passwords[user]}"' for user in (NODE, *clients))
     own = f'username="{NODE}" password="{passwords[NODE]}"'
     return f"KafkaServer {{\n  {PLAIN_MODULE} required {own}{users};\n  {SCRAM_MODULE} required;\n}};\n"
 

@@ -24,15 +24,19 @@ RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2  # A controller registers its supported
 
 def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> None:
     """Raise the levels that are too low, and report each. Call this once all brokers are ready."""
-    if layout.external_broker:
-        return
+    if not layout.external_broker:
+        raise_on_cluster(layout, check, say, tool=f"{PROGRAM} broker features")
+
+
+def raise_on_cluster(layout: Layout, check: Check, say: Callable[[str], None], *, tool: str) -> None:
+    """Like `raise_levels`, whoever has started the brokers. `tool` is the command with which the operator can try again."""
     found = {name: int(level) for name, level in FINALIZED.findall(_features(layout, "describe").stdout)}
     for name, level in {FEATURE: LEVEL, **GROUP_LEVELS}.items():
         if found.get(name, level) < level:  # A feature that the brokers do not list is skipped.
-            say(_raise(layout, name, found[name], level, check))
+            say(_raise(layout, name, found[name], level, check, tool=tool))
 
 
-def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> str:
+def _raise(layout: Layout, name: str, before: int, level: int, check: Check, *, tool: str) -> str:
     """Raise one feature, with retries, and return the message for the operator."""
     upgrade = ("upgrade", "--feature", f"{name}={level}")
     for _ in attempts(RETRY_SECONDS, PAUSE_SECONDS, check):
@@ -41,7 +45,7 @@ def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> 
             return f"raised {name} of the brokers from {before} to {level}; {consequence}"
     return (
         f"warning: {name} stays at {before}: {(done.stdout or done.stderr).strip()}\n    try again with "
-        f"{PROGRAM} broker features {shlex.join([*kafka_clients.options(layout), *upgrade])}"
+        f"{tool} {shlex.join([*kafka_clients.options(layout), *upgrade])}"
     )
 
 
