@@ -18,7 +18,7 @@ BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
 METRICS_PORTS = ("BROKER_METRICS_PORT", "BROKER_2_METRICS_PORT", "BROKER_3_METRICS_PORT")
 PORTS = (*BROKER_PORTS, *METRICS_PORTS, *(f"{service.variable}_PORT" for service in SERVICES.values()))
 MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if service.database)
-ONCE = {"acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
+ONCE = {"board-scripts", "acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
 WORKERS = tuple(f"{name}-worker" for name in SERVICES)
@@ -37,6 +37,8 @@ class Project:
     root: Path = ROOT
 
     def command(self, *arguments: str) -> list[str]:
+        if arguments[0] in ("exec", "logs", "ps"):  # These need no file, and an older Compose takes a second to read ours.
+            return ["docker", "compose", "--project-name", self.name, *arguments]
         return ["docker", "compose", "--project-name", self.name, "--file", str(self.root / "docker-compose.yml"), *arguments]
 
     @property

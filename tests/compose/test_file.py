@@ -6,12 +6,15 @@ PORTS the names of the environment variables that choose the published ports.
 """
 
 import os
+import shutil
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
+from board_cli.compose import listings
 from board_cli.services import ROOT, SERVICES
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
@@ -42,9 +45,8 @@ def test_file_defines_all_services_with_health_checks_and_loopback_ports(engine:
 def test_a_health_check_after_a_success_goes_on_until_a_probe_fails(
     tmp_path: Path, fails_at: int, status: int, probes: int
 ) -> None:
-    text = (ROOT / "docker-compose.yml").read_text("utf-8")
-    script = yaml.safe_load(text[text.index("x-probe:") : text.index("x-readyz:")])["x-probe"]
-    script = script.replace("$$", "$").replace("/dev/shm/", "").replace("sleep 120", ":")
+    script = (ROOT / "deploy/compose/scripts/probe.sh").read_text("utf-8")
+    script = script.replace("/dev/shm/", "").replace("sleep 120", ":")
     command = ["sh", "-c", script, "probe", "sh", "-c", f"echo >>probes; [ $(wc -l <probes) != {fails_at} ]"]
     done = subprocess.run(command, cwd=tmp_path, check=False)
     if done.returncode == 0:
@@ -75,15 +77,10 @@ def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monk
         assert after["services"][name].pop("pull_policy") == "missing"
         assert before["services"][name].pop("pull_policy") == "never"
         assert "build" not in after["services"][name]
-    # Keys that start with x- are templates for the services.
-    for found in (before, after):
-        del found["x-broker"]
     # The services are told the image, because only our brokers end long polls early.
     for found, image in ((before, "board/broker"), (after, "apache/kafka:4.3.1")):
-        for environment in (
-            found["x-service-environment"],
-            *(service.get("environment", {}) for service in found["services"].values()),
-        ):
+        for service in found["services"].values():
+            environment = service.get("environment", {})
             assert environment.pop("BOARD_COMPOSE_BROKER_IMAGE", image) == image
     assert after == before
 
@@ -125,8 +122,8 @@ def test_images_contain_nothing_specific_to_the_build_machine() -> None:
     assert "**/tests" in ignored
     # The sources of each COPY from the build context must be exactly what .dockerignore lets through with "!".
     copies = [line.split()[1:-1] for line in recipe.splitlines() if line.startswith("COPY ") and "--from" not in line]
-    copied = {source.split("/")[0] for sources in copies for source in sources}
-    assert copied == {line[1:] for line in ignored if line.startswith("!")}
+    copied = {source.split("/")[0] for sources in copies for source in sources if not source.startswith("--")}
+    assert copied == {line[1:].split("/")[0] for line in ignored if line.startswith("!")}
     assert os.path.isdir(ROOT / "broker" / "src")
 
 
@@ -134,12 +131,12 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
     def having(volume: str) -> set[str]:
         """Return the containers that mount this volume."""
         return {
-            name for name, container in containers.items() if any(v["source"] == volume for v in container.get("volumes", []))
+            name for name, container in containers.items() if any(v.get("source") == volume for v in container.get("volumes", []))
         }
 
     operators = {"board", "restore", "republish", "purge", "drills"}  # The containers that run administrative commands.
     assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "secrets"} | operators
-    assert having("postgres-socket") == {"postgres", "databases"}
+    assert having("postgres-socket") == {"postgres", "databases", "board-scripts"}
     for name in (name for name, service in SERVICES.items() if service.database):
         assert (
             having(f"{name}-password")
@@ -148,9 +145,9 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
     for name in SERVICES:
         assert having(f"{name}-client") == {
             container_name for container_name in containers if container_name.startswith(name)
-        } | {"secrets"}
+        } | {"secrets" if SERVICES[name].is_built_in else "acls"}
     assert having("authority-secrets") == {"secrets"}
-    assert having("brokers-secrets") == {*BROKERS, "broker-4", "secrets"}
+    assert having("brokers-secrets") == {*BROKERS, "broker-4", "secrets", "board-scripts"}
     assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics", "kafka"}
 
 
@@ -162,7 +159,7 @@ def test_no_container_is_privileged_or_has_dockers_socket(containers: Containers
 
 def test_only_operator_containers_can_choose_the_key_of_a_drill(containers: Containers) -> None:
     def can_write(container: dict[str, Any]) -> bool:
-        return any(volume["source"] == "drill-key" and not volume.get("read_only") for volume in container.get("volumes", []))
+        return any(volume.get("source") == "drill-key" and not volume.get("read_only") for volume in container.get("volumes", []))
 
     assert {name for name, container in containers.items() if can_write(container)} == {"board", "drills", "purge"}
 
@@ -176,9 +173,8 @@ def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Con
 
 def test_every_log_rotates(containers: Containers) -> None:
     for name, container in containers.items():
-        assert container["logging"]["driver"] == "local" and container["logging"]["options"].keys() == {"max-size", "max-file"}, (
-            name
-        )
+        assert container["logging"]["driver"] == "json-file", name  # Podman lacks the driver `local`.
+        assert container["logging"]["options"].keys() == {"max-size", "max-file"}, name
 
 
 def test_web_address_variable_moves_only_the_web_port(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -193,3 +189,95 @@ def test_web_address_variable_moves_only_the_web_port(engine: None, monkeypatch:
     assert moved == {"web": "192.0.2.7"}
     assert found["web"]["environment"]["BOARD_COMPOSE_ADDRESS"] == "192.0.2.7"
     assert not found["web"]["environment"]["BOARD_CONSOLE"]
+
+
+def test_no_shell_program_stands_in_the_files(containers: Containers) -> None:
+    for name, container in containers.items():
+        words = [
+            *container.get("entrypoint", []),
+            *container.get("command", []),
+            *container.get("healthcheck", {}).get("test", []),
+        ]
+        assert not set("".join(words)) & set("\n;|&$<>"), name
+
+
+def test_no_anonymous_volume_is_left_and_bind_mounts_work_under_selinux(containers: Containers) -> None:
+    for name, container in containers.items():
+        mounts = container.get("volumes", [])
+        if container["image"].startswith("postgres:"):
+            assert "/var/lib/postgresql/data" in {mount["target"] for mount in mounts}, name
+        assert all(mount["bind"].get("selinux") == "z" for mount in mounts if mount["type"] == "bind"), name
+
+
+def configuration(root: Path, *options: str) -> dict[str, Any]:
+    """Return what Compose makes of a checkout, with the project's default name and ports."""
+    command = ["docker", "compose", *options, "--profile", "*", "config"]
+    return dict(yaml.safe_load(subprocess.check_output(command, cwd=root, timeout=120)))
+
+
+@pytest.fixture
+def clone(engine: None, tmp_path: Path) -> Path:
+    """Return a directory of another name that has the Compose files."""
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
+    for path in ROOT.glob("docker-compose*.yml"):
+        shutil.copy(path, tmp_path)
+    return tmp_path
+
+
+def test_a_second_board_shares_nothing_with_the_first(clone: Path) -> None:
+    def resources(board: dict[str, Any]) -> set[str]:
+        names = {volume["name"] for volume in board["volumes"].values()}
+        for container in board["services"].values():
+            names |= {container["image"], *container.get("build", {}).get("tags", [])}
+            names |= {port["published"] for port in container.get("ports", [])}
+        return names | {board["name"]}
+
+    (clone / ".env").write_text("WEB_PORT=80\nBOARD_UPLOADS=s3://first\n")
+    (clone / "docker-compose.override.yml").write_text("volumes: { postgres: { name: large-disk } }")
+    second = configuration(clone, "--env-file", "deploy/compose/second.env")
+    assert resources(configuration(clone)) & resources(second) == {"postgres:17"}
+    environment = second["services"]["web"]["environment"]
+    assert environment["BOARD_UPLOADS"] == "/data/uploads"
+    assert environment["BOARD_LOCAL_URL"] == "http://127.0.0.1:28000"
+    assert environment["BOARD_COMPOSE_BROKERS"] == "127.0.0.1:29092,127.0.0.1:29093,127.0.0.1:29094"
+    assert environment["BOARD_COOKIE_SUFFIX"] == "2"
+
+
+def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: Path) -> None:
+    """Compose replaces a container whose definition or image has changed, and version 2.26 also all that depend on it."""
+    before = configuration(clone)["services"]
+    added = replace(SERVICES["search"], name="added", group="added", port=39, routes=())
+    for path, text in listings.renewed([*SERVICES.values(), added]).items():
+        if path.suffix == ".yml":
+            (clone / path.relative_to(ROOT)).write_text(text, "utf-8")
+    after = configuration(clone)["services"]
+    assert "added-worker" in after
+    unchecked = [*BROKERS, "broker-4", "postgres", "valkey"]
+    while unchecked:
+        name = unchecked.pop()
+        assert after[name] == before[name]
+        assert after[name]["image"] in ("board/broker", "board/secrets", "board/valkey", "postgres:17")
+        assert after[name].get("build", {}).get("target") in (None, "broker", "secrets", "valkey")
+        unchecked.extend(after[name].get("depends_on", {}))
+
+
+def test_names_volumes_variables_and_overrides_of_release_1_0_0_keep_working(clone: Path) -> None:
+    released = subprocess.check_output(["git", "show", "ac382efe:docker-compose.yml"], cwd=ROOT, timeout=60)
+    (clone / "released.yml").write_bytes(released)
+    overrides: Containers = {name: {"environment": {"LOG_LEVEL": "DEBUG"}} for name in yaml.safe_load(released)["services"]}
+    overrides["mine"] = {"extends": {"file": "docker-compose.yml", "service": "search-worker"}}
+    (clone / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": overrides}))
+    before = configuration(clone, "--file", "released.yml", "--file", "docker-compose.override.yml")
+    after = configuration(clone)
+
+    def mounts(container: dict[str, Any]) -> set[tuple[Any, ...]]:
+        return {(mount.get("source"), mount["target"], mount.get("read_only")) for mount in container["volumes"]}
+
+    assert after["name"] == before["name"]
+    assert after["volumes"].items() >= before["volumes"].items()
+    for name, old in before["services"].items():
+        new = after["services"][name]
+        assert new["environment"].items() >= old["environment"].items(), name
+        assert mounts(new) >= mounts(old), name
+        assert new.get("ports") == old.get("ports"), name
+        assert ("build" in new) == ("build" in old), name

@@ -10,6 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from board_cli.services import ROOT
 from broker_image import IMAGE, LOOPBACK, LocalKafkaContainer, build, docker
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
@@ -135,5 +136,6 @@ def test_image_contains_only_the_broker_and_its_dependencies() -> None:
     needed = {"tinykraft", "crc32c", "cramjam", "uvloop", "pyjwt", "cryptography", "cffi", "pycparser"}
     assert {name.partition("-")[0] for name in installed} == needed
     others = shell("find /app /tmp /var/lib/kafka/data -mindepth 1; find /opt -name tests -o -path '*/board*'")
-    # Of the board, it has only the parent process that docker-compose.yml starts for drills.
-    assert others.split() == ["/opt/board", "/opt/board/container_parent.py"]
+    # Of the board, it has only what docker-compose.yml runs: the parent process for drills, and the scripts.
+    scripts = {f"/opt/board/scripts/{path.name}" for path in ROOT.glob("deploy/compose/scripts/*")}
+    assert set(others.split()) == {"/opt/board", "/opt/board/container_parent.py", "/opt/board/scripts", *scripts}

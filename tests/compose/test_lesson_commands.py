@@ -50,7 +50,7 @@ SHOWN = {
 def brokers(engine: None) -> Iterator[Project]:
     project = Project()
     try:
-        project.run("build", "secrets", "topics")  # `topics` builds the image of the brokers and the tools.
+        project.run("build", "secrets", "board-scripts")  # The second builds the image of the brokers and the tools.
         project.run("up", "--wait", *BROKERS)
         yield project
     finally:

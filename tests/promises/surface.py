@@ -48,7 +48,7 @@ VARIABLE = (
 # Who reads variables, and in which files.
 READERS = {
     "board": ("board", "cli/src/**/*.py", "demo/src/**/*.py"),
-    "compose": ("docker-compose.yml",),
+    "compose": ("docker-compose.yml", "deploy/compose/*.yml"),
     "services": ("libs/servicekit/src/**/*.py", "libs/events/src/**/*.py", "services/*/src/**/*.py"),
     "tinykraft": ("broker/src/**/*.py",),
 }

@@ -1,21 +1,22 @@
-"""Checks that shell recipes in the operator's guides agree with docker-compose.yml, .gitignore and their translation."""
+"""Checks that shell recipes in the operator's guides are safe, and agree with .gitignore and their translation."""
 
 import re
+import subprocess
+from pathlib import Path
 
-from board_cli.services import ROOT, SERVICES
+import pytest
+from board_cli.services import ROOT
 
 PAGE = (ROOT / "docs/operating.md").read_text("utf-8")
 
 
-def test_the_trial_copy_under_compose_moves_every_published_port() -> None:
-    """docs/operating.md starts a second, trial copy of the application beside the running one, so it must change every port."""
-    # Finds the variable and its default in port mappings like "${WEB_PORT:-8000}:8000".
-    published = re.findall(r"\$\{(\w+_PORT):-(\d+)\}:\d+", (ROOT / "docker-compose.yml").read_text("utf-8"))
-    (recipe,) = re.findall(r"export COMPOSE_PROJECT_NAME=trial[^`]*", PAGE)
-    moved = dict(re.findall(r"(\w+_PORT)=(\d+)", recipe))
-    of_users = {f"{service.variable}_PORT" for service in SERVICES.values() if not service.is_built_in}  # The text covers these.
-    assert published and set(moved) == {name for name, _ in published} - of_users
-    assert not set(moved.values()) & {port for _, port in published}
+@pytest.mark.parametrize("is_sound", [True, False])
+def test_the_restore_under_compose_deletes_the_volumes_only_after_a_trial_restore(tmp_path: Path, is_sound: bool) -> None:
+    (recipe,) = re.findall(r"```sh\n([^`]*docker compose down --volumes[^`]*)```", PAGE)
+    (tmp_path / "board.zip").write_text("sound" if is_sound else "damaged")
+    fake = 'docker() { echo "$*"; case "$*" in *restore*) grep -q sound ;; esac; }\n'
+    done = subprocess.run(["sh", "-c", fake + recipe], cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+    assert ("compose down --volumes" in done.stdout.splitlines()) == is_sound
 
 
 def test_git_ignores_the_data_that_a_restore_puts_aside() -> None:

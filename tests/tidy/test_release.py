@@ -27,7 +27,7 @@ FILES = {
     "pyproject.toml": '[project]\nversion = "0.9.0"\ndependencies = ["other==0.9.0"]\n',
     "cli/src/board_cli/__init__.py": '__version__ = "0.9.0"\n',
     "deploy/helm/board/Chart.yaml": "version: 0.9.0\nappVersion: 0.9.0\n",
-    "docker-compose.yml": 'tags: ["board/read-view:0.9.0"]\n',
+    "deploy/compose/services.yml": 'tags: ["board${BOARD_NUMBER:-}/read-view:0.9.0"]\n',
     "CHANGELOG.md": "## 0.11.0\n\n## 0.10.0\n\n### Polls\n\n- They close.\n\n## 0.9.0\n\n- Search.\n",
     "docs/upgrading.md": "|---|---|---|\n| 0.9.0 | this release | 2: search |\n| 0.8.0 | `aaaaaaaa` | 1 |\n",
     "libs/events/tests/test_compatibility.py": "print('{\"created\": 1}')\n",
@@ -121,7 +121,7 @@ def test_an_earlier_commit_is_recorded_once_with_its_own_code(repository: Path, 
         ("0.11.0", "", "'## 0.11.0'"),
         ("0.12.0", "", "'## 0.12.0'"),
         ("0.10.0", "git tag v0.10.0", "the tag v0.10.0 exists"),
-        ("0.10.0", "echo >docker-compose.yml && git commit -am Moved.", "docker-compose.yml lacks the version"),
+        ("0.10.0", "echo >deploy/compose/services.yml && git commit -am Moved.", "deploy/compose/*.yml lacks the version"),
         ("0.10.0", "echo 'exit(\"no import\")' >tests/promises/names.py && git commit -am Broken.", "no import"),
         ("0.9.0 --record nothing", "", "not a commit"),
         ("0.10.0 --record HEAD", "", "has the version 0.9.0"),
@@ -157,7 +157,8 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
     assert modules and all('\n__version__ = "999.0.0"\n' in texts[module] for module in modules)
     chart = yaml.safe_load(texts["deploy/helm/board/Chart.yaml"])
     assert chart["version"] == chart["appVersion"] == "999.0.0"
-    assert set(re.findall(r"board/[\w-]+:([\d.]+)", texts["docker-compose.yml"])) == {"999.0.0"}
+    for name in ("services", "infrastructure"):
+        assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[f"deploy/compose/{name}.yml"])) == {"999.0.0"}
     assert all(f'    "{RELEASES[-1]}",\n    "v999.0.0",\n)' in texts[path] for path in release.RELEASE_LISTS)
 
 

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 from board_cli.compose import generator, listings
 from board_cli.deployment.layout import Layout
-from board_cli.services import BUILT_IN_GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
+from board_cli.services import PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
 from board_events.catalog import CATALOG
 
 # A script that prints the services that the launcher, the test runner, the checks and Compose each discover.
@@ -27,13 +27,14 @@ import json, check, suites
 from pathlib import Path
 from board_cli.compose import generator
 from board_cli.deployment.layout import Layout
-from board_cli.services import SERVICES
+from board_cli.services import SERVICES, dead_letter_topics
 print(json.dumps({
     "processes": {spec.name: spec.port for spec in Layout(Path("/data")).processes()},
     "suites": [suite.path for suite in suites.SUITES],
     "checks": [step.name for step in check.STEPS],
     "layers": check.layers(),
-    "topics": generator.renewed(generator.FILE.read_text(), SERVICES.values()),
+    "topics": list(dead_letter_topics()),
+    "compose": generator.renewed(generator.FILE.read_text(), SERVICES.values()),
 }))
 """
 
@@ -89,13 +90,9 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     assert "types of services/trending/src (mypy --strict)" in found["checks"]
     # The import-linter rules name the new service wherever they name its model.
     assert found["layers"].count("\n    trending\n") == found["layers"].count("\n    popular\n") > 1
-    for part in (
-        "  trending:\n",
-        "  trending-worker:\n",
-        "  trending-jobs:\n",
-        f"for group in {' '.join(BUILT_IN_GROUPS)} trending;",
-    ):
-        assert part in found["topics"]  # "topics" holds the whole generated Compose file.
+    for container in ("trending", "trending-worker", "trending-jobs"):
+        assert f"\n  {container}:" in found["compose"]
+    assert "article-topic.trending.dlt" in found["topics"]
 
 
 @pytest.mark.full
@@ -114,7 +111,8 @@ def test_users_service_keeps_a_port_that_a_newer_built_in_service_also_wants(
         search,
         notification,
     ]
-    assert f"${{SEARCH_PORT:-{search}}}:8000" in generator.renewed(generator.FILE.read_text("utf-8"), services.values())
+    compose_text = generator.renewed(generator.FILE.read_text("utf-8"), services.values())
+    assert f"${{SEARCH_PORT:-{generator.NUMBER}{search}}}:8000" in compose_text
 
 
 def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_alone() -> None:

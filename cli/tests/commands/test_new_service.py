@@ -12,7 +12,7 @@ from board_cli.errors import CliError
 from board_cli.scaffolding import names
 from board_cli.services import SERVICES, USER_PORTS
 
-COMPOSE = generator.FILE.read_text("utf-8")
+COMPOSE = generator.FILE.read_text("utf-8") + generator.ROLES_FILE.read_text("utf-8")
 
 
 @pytest.mark.parametrize(
@@ -50,6 +50,7 @@ def test_the_first_free_port_is_taken_until_none_is_left() -> None:
 def lists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     """Make the command write into `tmp_path`, and return the copies of the files that list the services."""
     places = ((generator, "FILE"), (generator, "SCALE_FILE"), (listings, "VALUES"), (listings, "ALERTS"), (caddyfile, "FILE"))
+    places += ((generator, "DETAILS_FILE"), (generator, "ROLES_FILE"))
     for module, name in places:
         monkeypatch.setattr(module, name, Path(shutil.copy(getattr(module, name), tmp_path)))
     (tmp_path / "services").mkdir()
@@ -73,6 +74,12 @@ def test_a_failure_leaves_no_trace(fault: str, lists: list[Path], tmp_path: Path
     assert expected in capsys.readouterr().err
     assert [path.read_bytes() for path in lists] == before
     assert not (tmp_path / "services/half-done").exists()
+
+
+def test_the_compose_file_of_an_earlier_release_is_not_rewritten(lists: list[Path]) -> None:
+    generator.FILE.write_text(generator.ROLES_FILE.read_text() + generator.FILE.read_text())  # It had the addresses itself.
+    with pytest.raises(CliError, match="is that of an earlier release"):
+        listings.update()
 
 
 def test_an_operators_entries_in_the_chart_stay(lists: list[Path]) -> None:

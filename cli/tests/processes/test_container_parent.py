@@ -97,6 +97,26 @@ def test_a_child_that_dies_by_itself_ends_the_container_so_that_the_restart_poli
     assert container.process.wait(TIMEOUT_SECONDS) == 137
 
 
+def test_a_process_that_the_parent_has_inherited_does_not_stay_a_zombie(tmp_path, monkeypatch):
+    # Like an orphan, this is a child process that the class Parent has not started.
+    inherit = "import os, sys; print(os.posix_spawnp('sleep', ['sleep', '60'], os.environ), file=sys.stderr, flush=True)"
+    monkeypatch.setitem(globals(), "SERVE", inherit + SERVE)
+    with running(tmp_path) as container:
+        child = container.started_child()
+        orphan = int(container.output.read_text().split()[0])
+        os.kill(orphan, signal.SIGKILL)
+
+        def is_reaped():
+            try:
+                os.kill(orphan, 0)  # This succeeds for a zombie.
+            except ProcessLookupError:
+                return True
+            return False
+
+        wait_until(is_reaped, "the orphan's removal")
+        assert container.pid == child
+
+
 def test_stopping_the_container_stops_even_a_suspended_child_gracefully(container):
     pid = container.pid
     with container.parents.lease(HOST, SUSPEND):

@@ -5,15 +5,13 @@ A feature level switches a protocol on for the whole cluster. A cluster that an 
 """
 
 import subprocess
+import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
-from board_cli.compose import generator
 from board_cli.deployment.layout import Layout
-from board_cli.installation import tinykraft
 from board_cli.startup import feature_levels
 from tinykraft.cli import main as cli
 from tinykraft.testing import BrokerThread
@@ -59,11 +57,18 @@ def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
 
 
 @pytest.mark.full
-def test_compose_raises_the_levels_once(older: str) -> None:
-    """This runs the last part of the script of the container `topics`."""
-    (script,) = yaml.safe_load(generator.FILE.read_text("utf-8"))["services"]["topics"]["command"]
-    # Keep the script from its function `features()` on, and undo Compose's escaping of dollar signs.
-    script = f'cluster="--bootstrap-server {older}"\n' + script[script.index("features()") :].replace("$$", "$")
-    environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}
-    outputs = [subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=120) for _ in range(2)]
-    assert outputs == ["".join(f"{name} was upgraded to {level}.\n" for name, level in LEVELS.items()), ""]
+def test_compose_raises_the_levels_once_and_refuses_a_topic_that_loses_events(older: str, tmp_path: Path) -> None:
+    def run_topics_container() -> subprocess.CompletedProcess[str]:
+        environment = {"KAFKA_BOOTSTRAP_SERVERS": older, "BOARD_DATA": str(tmp_path)}
+        command = [sys.executable, "-m", "board_cli.compose.topics"]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
+
+    first = run_topics_container()
+    assert first.returncode == 0, first.stderr
+    assert [line.split()[:2] for line in first.stdout.splitlines()] == [["raised", name] for name in LEVELS]
+
+    topic = ["--entity-type", "topics", "--entity-name", "article-topic"]
+    assert cli.main(["configs", "--bootstrap-server", older, "--alter", *topic, "--add-config", "retention.bytes=1000"]) == 0
+    second = run_topics_container()
+    assert (second.returncode, second.stdout) == (1, "")
+    assert "has retention.bytes=1000 and loses old events" in second.stderr

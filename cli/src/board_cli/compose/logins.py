@@ -4,9 +4,8 @@ The built-in services log in with SASL/PLAIN, whose users a broker reads only at
 which running brokers accept at once.
 """
 
+import hmac
 import os
-import re
-import secrets
 import sys
 from pathlib import Path
 
@@ -24,7 +23,7 @@ from board_cli.securing import acls, files
 from board_cli.waiting import attempts
 
 CLIENTS = Path("/clients")  # Each added service's volume is mounted here, under the service's name.
-SCRAM_ITERATIONS = 4096  # Kafka's minimum, which is enough for a random password.
+SCRAM_ITERATIONS = 4096  # Kafka's minimum, which is enough for a password that cannot be guessed.
 
 
 def write(servers: str, admin_directory: Path, directory: Path) -> None:
@@ -33,7 +32,8 @@ def write(servers: str, admin_directory: Path, directory: Path) -> None:
     properties = parse_properties(admin_file.read_text())  # There are none unless the board is secured.
     if properties:
         user = directory.name
-        password = _password(directory / CLIENT_FILE)
+        # Derived from the administrator's password, so that it stays the same at every start, and is replaced along with that one.
+        password = hmac.new(properties["sasl.jaas.config"].encode(), user.encode(), "sha256").hexdigest()
         kafka_clients.use_file(servers, str(admin_file))
         _create_user(servers, user, password)
         properties["sasl.mechanism"] = "SCRAM-SHA-512"
@@ -43,13 +43,6 @@ def write(servers: str, admin_directory: Path, directory: Path) -> None:
     if os.geteuid() == 0:
         for path in (directory, *directory.iterdir()):
             os.chown(path, USER_ID, USER_ID)
-
-
-def _password(client_file: Path) -> str:
-    """Return the password in the file, because the service may be running with it, or else a new one."""
-    text = client_file.read_text(errors="replace") if client_file.exists() else ""
-    stored = re.search(r'password="([0-9a-f]{16,})"', text)
-    return stored[1] if stored else secrets.token_hex(files.PASSWORD_BYTES)
 
 
 def _create_user(servers: str, user: str, password: str) -> None:
