@@ -264,7 +264,7 @@ def test_journey_explains_why_a_posts_record_is_not_found(
 
 @pytest.mark.parametrize(
     ("post_age", "event_age", "has_durations"),
-    [(51_228, 0, False), (51_228, None, False), (30, None, False), (0, 0, True), (600, 600, True)],
+    [(51_228, 0, False), (51_228, None, False), (30, 0, False), (0, 0, True), (600, 600, True)],
     ids=["imported", "imported and pruned", "recent sample", "new", "waited in the outbox"],
 )
 @pytest.mark.full

@@ -76,7 +76,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "partition": partition,
         "record": records[0] if records else None,
         "unsent": outbox["unsent"] if outbox is not None else None,
-        "steps": list(_steps(snapshot.cluster, partition, creation, records)),
+        "steps": list(_steps(snapshot.cluster, partition, article, creation, records)),
     }
     return render(request, "console/_way.html" if "steps" in request.GET else "console/journey.html", context)
 
@@ -140,10 +140,10 @@ def _type(record: Record) -> object:
 
 
 def _steps(
-    cluster: Cluster, partition: Partition | None, creation: OutboxEvent, records: tuple[Record, ...] | None
+    cluster: Cluster, partition: Partition | None, article: Article, creation: OutboxEvent, records: tuple[Record, ...] | None
 ) -> Iterator[Step]:
     """Yield the steps up to the one at which the event is waiting. `records` is from `_find`, or None if no leader answers."""
-    yield Step("written", is_done=True, at_ms=_saved_ms(creation, records))
+    yield Step("written", is_done=True, at_ms=_saved_ms(article, creation, records))
     if not records:
         if creation.get("is_forgotten") or creation["sent_at"]:
             # The event was sent. Either no broker responded, a purge or restore has replaced the record, or it is out of reach.
@@ -166,18 +166,20 @@ def _steps(
             yield Step("group", is_done=is_done, at_ms=at_ms, why=why, group=name, lag=position.lag)
 
 
-def _saved_ms(creation: OutboxEvent, records: tuple[Record, ...] | None) -> int | None:
+def _saved_ms(article: Article, creation: OutboxEvent, records: tuple[Record, ...] | None) -> int | None:
     """Return when the post was saved, from which the durations of the steps are counted, or None if that is unknown.
 
-    Without the outbox's row there is only the post's date. A sample or imported post was not saved then, so the date counts only
-    if the record's timestamp confirms it.
+    A sample or imported post was not saved at its date, so the outbox's row or else the record's timestamp must confirm the date.
     """
-    created_ms = _ms(creation["created_at"])
+    saved_ms = _ms(creation["created_at"])
     if not creation.get("is_forgotten"):
-        return created_ms
-    if records and abs(records[0].timestamp - created_ms) <= SKEW_MS:
-        return created_ms
-    return None
+        measured_ms = saved_ms
+    elif records:
+        measured_ms = records[0].timestamp
+    else:
+        return None
+    is_confirmed = abs(measured_ms - _ms(article["created_at"])) <= SKEW_MS
+    return saved_ms if is_confirmed else None
 
 
 def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Position | None:
