@@ -450,3 +450,18 @@ def test_help_installs_nothing(words: str, tmp_path: Path) -> None:
     )
     assert (done.stdout or done.stderr).startswith("usage: ./board "), done.stderr
     assert done.returncode == (0 if words else 2)
+
+
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [("pyvenv.cfg", "uv = 0.9.0\n"), ("lib/python3.11/site-packages/tinykraft_board-1.0.0.dist-info/INSTALLER", "uv")],
+    ids=["made by uv", "taken over by uv"],
+)
+def test_an_environment_of_uv_is_left_alone(tmp_path: Path, file: str, text: str) -> None:
+    checkout = Checkout(tmp_path)
+    mark = checkout.venv / file
+    mark.parent.mkdir(parents=True)
+    mark.write_text(text)
+    assert checkout.run("status")[0] == 0
+    assert (checkout.root / ".venv-board/.board-installed").exists()
+    assert [path for path in checkout.venv.rglob("*") if path.is_file()] == [mark]

@@ -79,7 +79,7 @@ def test_the_number_of_brokers_reaches_the_supervisor(
         started.append(command)
 
     class Supervisor:
-        def __init__(self, layout: Layout, say: object) -> None:
+        def __init__(self, layout: Layout, say: object, reloads: bool) -> None:
             started.append(["--brokers", str(len(layout.broker_ids))])
 
         def run(self, on_ready: object) -> None:

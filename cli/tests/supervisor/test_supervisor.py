@@ -16,7 +16,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from board_cli.clients.supervisor import Action, request, wait_for
 from board_cli.deployment.state import running_state
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from waiting import wait_until
 
@@ -173,3 +175,18 @@ def test_sigterm_during_startup_stops_the_supervisor(supervised: Supervised) -> 
     assert supervised.end() == 0
     assert supervised.output[-1] == "stopping"
     assert supervised.pids("web") == []
+
+
+@pytest.mark.full
+def test_a_stopped_child_stays_down_until_it_is_restarted(supervised: Supervised) -> None:
+    layout = supervised.layout
+    supervised.start("store=good", "worker=stubborn")
+    supervised.until("ready")
+    for action in (Action.STOP, Action.RELOAD):
+        request(layout, action, ["worker"])
+        assert wait_for(layout, "worker", "stopped", "ready").pid is None
+    with pytest.raises(CliError, match="started without other"):
+        request(layout, Action.RESTART, ["store", "other"])
+    request(layout, Action.RESTART, ["worker"])
+    assert wait_for(layout, "worker", "ready").restarts == 0
+    assert (len(supervised.pids("store")), len(supervised.pids("worker"))) == (1, 2)
