@@ -132,6 +132,7 @@ nav:
       - Tour of an event: docs/tours/event.md
       - Inside the broker: docs/broker.md
       - Inside the board: docs/board.md
+      - Edit and debug: docs/developing.md
       - Add a field: docs/add-a-field.md
       - Add a consumer: docs/add-a-consumer.md
       - Contribute: CONTRIBUTING.md
