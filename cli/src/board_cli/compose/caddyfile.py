@@ -19,6 +19,7 @@ SERVICE = """\
 handle @{name}-routes {{
 \turi path_regexp ^/{name}/v1/ /v1/
 \treverse_proxy {host}:{port} {{
+\t\timport connections
 \t\timport api
 \t}}
 }}
