@@ -10,7 +10,8 @@ from pathlib import Path
 
 from board_cli.services import ROOT, SERVICES
 
-COPIED = ("cli/src", "cli/service_template", "deploy", "docker-compose.yml", "docker-compose.scale.yml", "pyproject.toml")
+COMPOSE_FILES = ("docker-compose.yml", "docker-compose.scale.yml", "docker-compose.dev.yml")
+COPIED = ("cli/src", "cli/service_template", "deploy", *COMPOSE_FILES, "pyproject.toml")
 
 
 class OwnCheckout:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from board_cli.__main__ import WITH_CHECKOUT, main
 from board_cli.commands import new_service
-from board_cli.compose import caddyfile, generator, listings
+from board_cli.compose import caddyfile, dev_file, generator, listings
 from board_cli.errors import CliError
 from board_cli.scaffolding import names
 from board_cli.services import SERVICES, USER_PORTS
@@ -50,7 +50,7 @@ def test_the_first_free_port_is_taken_until_none_is_left() -> None:
 def lists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     """Make the command write into `tmp_path`, and return the copies of the files that list the services."""
     places = ((generator, "FILE"), (generator, "SCALE_FILE"), (listings, "VALUES"), (listings, "ALERTS"), (caddyfile, "FILE"))
-    places += ((generator, "DETAILS_FILE"), (generator, "ROLES_FILE"))
+    places += ((generator, "DETAILS_FILE"), (generator, "ROLES_FILE"), (dev_file, "FILE"))
     for module, name in places:
         monkeypatch.setattr(module, name, Path(shutil.copy(getattr(module, name), tmp_path)))
     (tmp_path / "services").mkdir()

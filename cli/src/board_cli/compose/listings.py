@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from board_cli.compose import caddyfile, generator
+from board_cli.compose import caddyfile, dev_file, generator
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.services import DIRECTORY, ROOT, Service, load
@@ -43,6 +43,7 @@ def renewed(services: Sequence[Service]) -> dict[Path, str]:
     head, _, tail = _around(generator.ROLES_FILE, ADDRESSES)
     texts[generator.ROLES_FILE] = head + _addresses(services) + tail
     texts[generator.SCALE_FILE] = generator.scale_override(services)
+    texts[dev_file.FILE] = dev_file.text(services)
     head, entries, tail = _around(VALUES, CHART_SERVICES)
     texts[VALUES] = head + _chart_entries(entries, services) + tail
     if caddyfile.FILE.exists():

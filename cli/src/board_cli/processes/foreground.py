@@ -41,7 +41,7 @@ def become(spec: ProcessSpec) -> NoReturn:
     sys.argv = list(spec.command[1:])
     _restore_terminal_at_exit()
     if sys.breakpointhook is sys.__breakpointhook__ and "PYTHONBREAKPOINT" not in env:  # No other debugger was chosen.
-        sys.breakpointhook = _breakpoint
+        sys.breakpointhook = enter_debugger
     status = _run(str(spec.cwd / sys.argv[0]))
     sys.stdout.flush()
     os._exit(status)  # An ordinary exit would wait for a thread that stands at a breakpoint.
@@ -70,7 +70,7 @@ class _Debugger(pdb.Pdb):
     do_q = do_exit = do_EOF = do_quit
 
 
-def _breakpoint() -> None:
+def enter_debugger() -> None:
     _Debugger(nosigint=True).set_trace(sys._getframe(1))
 
 

@@ -1,0 +1,96 @@
+#!/bin/sh
+# Starts the board under Docker Compose so that a saved file is live at once, as with `./board up --reload`:
+#     sh deploy/reload.sh        turns the mode on
+#     sh deploy/reload.sh off    turns it off
+# It adds docker-compose.dev.yml to COMPOSE_FILE in .env, so every later `docker compose` command has the mode too (ADR 0156).
+set -eu
+cd "$(dirname "$0")/.."
+
+MARK='# deploy/reload.sh'
+OVERRIDE=docker-compose.override.yml
+EMPTY_OVERRIDE='services: {}  # For your own changes. COMPOSE_FILE in .env names this file, so it must exist.'
+
+fail() {
+    echo "reload.sh: $1" >&2
+    exit 1
+}
+
+refuse() {
+    fail "$1, and debug pages show code and private data. Develop in another clone, with BOARD_NUMBER=2 in its .env"
+}
+
+# The services check this too, but only after Compose has replaced the containers of a board that people use.
+require_own_board() {
+    configuration=$(docker compose config)
+    if echo "$configuration" | grep -Eiq '^ +BOARD_MODE: .*club'; then
+        refuse "this is a club's board (BOARD_MODE)"
+    fi
+    if echo "$configuration" | grep -Eq '^ +BOARD_(PUBLIC_URL|PROXY): .*[[:alnum:]]'; then
+        refuse "other machines can reach this board (BOARD_PUBLIC_URL or BOARD_PROXY)"
+    fi
+    ports=$(echo "$configuration" | grep -Ec '^[ -]+target: [0-9]+$' || true)
+    loopback_ports=$(echo "$configuration" | grep -Ec '^[ -]+host_ip: .?(127\.|::1)' || true)
+    if [ "$ports" != "$loopback_ports" ]; then
+        refuse "other machines can reach a port of this board (WEB_ADDRESS, or ports in your override file)"
+    fi
+    # Staff can choose the mode on a page. On a new board the query fails, because there is no such table yet.
+    docker compose up --wait --no-recreate postgres
+    mode=$(docker compose exec -T postgres psql -U board -At -c 'SELECT mode FROM site' web </dev/null 2>/dev/null || true)
+    if [ "$mode" = club ]; then
+        refuse "staff have made this a club's board"
+    fi
+}
+
+# With COMPOSE_FILE, Compose does not look for an override file. So one is always named, and counts even if you write it later.
+override_file() {
+    for name in compose.override.yml compose.override.yaml $OVERRIDE docker-compose.override.yaml; do
+        if [ -e "$name" ]; then
+            echo "$name"
+            return
+        fi
+    done
+    echo "$EMPTY_OVERRIDE" >$OVERRIDE
+    echo $OVERRIDE
+}
+
+remove_mode() {
+    if [ -e .env ]; then
+        own_lines=$(sed "\\|$MARK|d" .env)
+        printf '%s\n' "$own_lines" >.env
+    fi
+    if [ -e $OVERRIDE ] && [ "$(cat $OVERRIDE)" = "$EMPTY_OVERRIDE" ]; then
+        rm $OVERRIDE
+    fi
+}
+
+# Compose itself expands ${COMPOSE_FILE}, to what an earlier line of .env has set. Its default separator differs on Windows.
+add_mode() {
+    cat >>.env <<END
+BOARD_RELOAD=on $MARK
+COMPOSE_PATH_SEPARATOR=: $MARK
+COMPOSE_FILE=\${COMPOSE_FILE:-docker-compose.yml:$(override_file)}:docker-compose.dev.yml $MARK
+END
+}
+
+if [ -n "${COMPOSE_FILE:-}${COMPOSE_ENV_FILES:-}" ]; then
+    fail "COMPOSE_FILE or COMPOSE_ENV_FILES is set in this shell, and would win over .env; move your settings there, and unset it"
+fi
+case "$*" in
+    "" | on)
+        if grep -qsF "$MARK" .env; then
+            override_file >/dev/null  # Compose fails if the empty one was deleted.
+        fi
+        require_own_board
+        remove_mode
+        add_mode
+        docker compose up --build --wait
+        echo "Saved files are live now. Tracebacks: docker compose logs -f. To end this mode: sh deploy/reload.sh off"
+        ;;
+    off)
+        remove_mode
+        docker compose up --build --wait
+        ;;
+    *)
+        fail "'$*' is not allowed; use 'sh deploy/reload.sh' or 'sh deploy/reload.sh off'"
+        ;;
+esac
