@@ -26,12 +26,12 @@ def become(user_id: int, group_id: int) -> None:
     os.environ["HOME"] = "/home/board"  # libpq fails if it may not look into the home directory.
 
 
-def main(words: Sequence[str]) -> int:
+def main(words: Sequence[str]) -> None:
     checkout = ROOT.stat()
     match words:
         case ["manage", name, command, *options] if name in SERVICES and command in WRITING_MANAGEMENT_COMMANDS:
             become(checkout.st_uid, checkout.st_gid)
-            return manage_without_board(SERVICES[name], [command, *options])
+            sys.exit(manage_without_board(SERVICES[name], [command, *options]))
         case [command, *_] if command in WRITING_COMMANDS:
             become(checkout.st_uid, checkout.st_gid)
         case _:
@@ -43,4 +43,4 @@ def main(words: Sequence[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:] or ["--help"]))
+    main(sys.argv[1:] or ["--help"])
