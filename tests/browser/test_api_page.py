@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 import requests
+from accessibility import violations
 from drf_spectacular.validation import validate_schema
 from playwright.sync_api import Locator, Page, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
@@ -42,6 +43,7 @@ def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[...
     expect(panel.locator(".icon-circle-check", has_text="read-view")).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
     expect(page.locator("html")).to_have_class("dark-mode")
+    assert violations(page) == []
 
     deletion = page.locator("#operations-Posts-articles_destroy")
     deletion.locator(".opblock-summary-control").click()

@@ -16,7 +16,7 @@ from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, given_board
 from suites import SOAK
-from waiting import TIMEOUT_SECONDS
+from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = [
     pytest.mark.skipif(given_board() is not None, reason="this would write nonsense on a board that is somebody's"),
@@ -26,6 +26,8 @@ SEED = 9
 # Random examples, in addition to the requests derived from each field's bounds. Outside the soak tier, the fuzzing phase is
 # skipped, so they occur only in the stateful phase.
 EXAMPLES_PER_OPERATION = 5
+# Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
+WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +53,7 @@ def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
         assert own_board.ask("article", "PATCH", f"boards/{board['id']}", board | {"position": position}, headers=staff).ok
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
     """Make the site public again afterwards, because Schemathesis makes it private and later tests read as guests."""
     yield
@@ -63,25 +65,17 @@ def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
                 assert own_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok
 
 
-@pytest.mark.parametrize("name", SERVICES)
-def test_every_response_conforms_to_the_openapi_document(
-    own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
-) -> None:
-    # Requests to the web service may revoke the caller's tokens, so they use a separate account.
-    token = own_board.must("token", "schemathesis", "--staff").strip() if name == "web" else own_board.staff_token()
+def run_schemathesis(document_url: str, token: str, directory: Path, options: list[str]) -> None:
     done = subprocess.run(
         [
             str(Path(sys.executable).with_name("schemathesis")),
             "run",
-            f"{own_board.urls[name]}/v1/openapi",
+            document_url,
             f"--header=Authorization: Bearer {token}",
             f"--seed={SEED}",
-            f"--max-examples={EXAMPLES_PER_OPERATION}",
             f"--request-timeout={ANSWER_TIMEOUT_SECONDS}",
             "--no-color",
-            *([] if pytestconfig.option.tier == SOAK else ["--phases=examples,coverage,stateful"]),
-            # This service's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
-            *(["--exclude-checks=use_after_free"] if name == "notification" else []),
+            *options,
         ],
         cwd=directory,
         stdin=subprocess.DEVNULL,
@@ -91,3 +85,38 @@ def test_every_response_conforms_to_the_openapi_document(
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.usefixtures("_public_again")
+@pytest.mark.parametrize("name", SERVICES)
+def test_every_response_conforms_to_the_openapi_document(
+    own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
+) -> None:
+    # Requests to the web service may revoke the caller's tokens, so they use a separate account.
+    token = own_board.must("token", "schemathesis", "--staff").strip() if name == "web" else own_board.staff_token()
+    options = [f"--max-examples={EXAMPLES_PER_OPERATION}"]
+    if pytestconfig.option.tier != SOAK:
+        options.append("--phases=examples,coverage,stateful")
+    if name == "notification":
+        options.append(WITHOUT_USE_AFTER_FREE)
+    run_schemathesis(f"{own_board.urls[name]}/v1/openapi", token, directory, options)
+
+
+@pytest.mark.parametrize(
+    ("phases", "examples"),
+    [
+        ("examples,fuzzing", 1),
+        pytest.param("coverage", 1, marks=pytest.mark.soak),
+        pytest.param("fuzzing", 20, marks=pytest.mark.soak),
+        pytest.param("stateful", 20, marks=pytest.mark.soak),
+    ],
+)
+def test_every_response_of_the_one_address_conforms_to_the_joined_document(
+    own_board: EmbeddedBoard, directory: Path, phases: str, examples: int
+) -> None:
+    """The caller is an ordinary member: the examples name real posts, which staff could hide or delete."""
+    own_board.post()
+    wait_until(lambda: "x-missing-services" not in own_board.page("/api/openapi.json"), "a document with every service")
+    token = own_board.must("token", "api-member").strip()
+    options = [f"--phases={phases}", f"--max-examples={examples}", WITHOUT_USE_AFTER_FREE]
+    run_schemathesis(f"{own_board.urls['web']}/api/openapi.json", token, directory, options)

@@ -290,6 +290,7 @@ def _access(request: Request, article: Article) -> dict[str, Any]:
 class ArticleView(APIView):
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
+        """One article with its text."""
         return Response(ArticleOutput(selectors.article_read(article_id, reader_of(request), scope_of(request))).data)
 
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)

@@ -58,6 +58,7 @@ class VoteInput(serializers.Serializer[Any]):
 class PollView(APIView):
     @extend_schema(responses=PollOutput)
     def get(self, request: Request, article_id: int) -> Response:
+        """The poll of an article."""
         return _results(request, selectors.article_read(article_id, reader_of(request), scope_of(request)))
 
 

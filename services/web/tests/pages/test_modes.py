@@ -30,7 +30,7 @@ Join = Callable[..., Visitor]
 URL = "https://board.example.org"
 # The same four words in English and in Korean.
 TECHNICAL = re.compile("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", re.IGNORECASE)
-UNCHECKED_PREFIXES = ("console", "learn", "v1/")  # The console, the lessons and the REST API may mention Kafka.
+UNCHECKED_PREFIXES = ("api/", "console", "learn", "v1/")  # The console, the lessons and the REST API may mention Kafka.
 
 
 def migrate(directory: Path, *arguments: str, **variables: str) -> list[str]:

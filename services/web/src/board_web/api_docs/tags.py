@@ -69,9 +69,11 @@ def add_to(document: Json) -> None:
         used.add(name)
         operation.fields["tags"] = [name]
         description = " ".join(operation.fields.get("description", "").split())
-        first_sentence = description.partition(". ")[0].removesuffix(".")
+        first_sentence = description.partition(". ")[0].removesuffix(".").replace("`", "")
         if first_sentence:
             operation.fields.setdefault("summary", first_sentence)
+    # Within a task, the routes with short paths are the basic ones, so they come first.
+    document["paths"] = {path: document["paths"][path] for path in sorted(document["paths"], key=len)}
     document["tags"] = [{"name": tag.name, "description": tag.description} for tag in TAGS if tag.name in used]
     service_names = used - {tag.name for tag in TAGS}
     document["tags"] += [{"name": name} for name in sorted(service_names)]

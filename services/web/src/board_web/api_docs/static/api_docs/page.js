@@ -62,6 +62,18 @@ function fillInId(spec, parameter, id) {
 
 // Removes the parts of Swagger UI that this page has itself, and adds the panel of a new post to its response.
 function boardPlugin({ React }) {
+  function Layout({ getComponent }) {
+    const names = ["SvgAssets", "errors", "AuthorizeBtnContainer", "operations"];
+    const parts = names.map((name) => React.createElement(getComponent(name, true)));
+    return React.createElement("div", { className: "swagger-ui" }, ...parts);
+  }
+
+  // A screen reader needs a name for the editor, and a keyboard needs the focus to scroll a long response.
+  const withLabel = (TextArea) => (props) => React.createElement(TextArea, { ...props, "aria-label": "Request body" });
+  const focusable = (Code) => (props) => {
+    return React.createElement("div", { className: "scrolls", tabIndex: 0 }, React.createElement(Code, props));
+  };
+
   function NewPost({ id }) {
     const box = React.useRef();
     React.useEffect(() => box.current.replaceChildren(newPostPanel(id)), [id]);
@@ -76,8 +88,8 @@ function boardPlugin({ React }) {
   };
 
   return {
-    components: { InfoContainer: () => null, ServersContainer: () => null },
-    wrapComponents: { liveResponse: withNewPost },
+    components: { BaseLayout: Layout, CopyToClipboardBtn: () => null },
+    wrapComponents: { liveResponse: withNewPost, TextArea: withLabel, SyntaxHighlighter: focusable },
   };
 }
 
