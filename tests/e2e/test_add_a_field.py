@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from add_a_field import PAGE, add_the_field
 from board_cli.services import ROOT
+from board_cli.startup.stores import make_keys
 from exercises import apply_diff, is_diff, parse_diff, start_command, steps_of
 from getting_started import PYTHON
 from running_board import COMMAND_TIMEOUT_SECONDS
@@ -40,6 +41,9 @@ STEPS = [
 
 class Copy(SourceCopy):
     def apply(self, steps: Iterable[Step]) -> None:
+        """Do these steps without starting the board. `./board manage` then needs only its keys."""
+        self.layout.data.mkdir()
+        make_keys(self.layout, check=lambda: None)
         for listing in (listing for step in steps for listing in step.listings):
             if is_diff(listing):
                 apply_diff(self.root, listing)
