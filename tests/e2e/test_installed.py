@@ -68,6 +68,8 @@ def use(board: InstalledBoard) -> None:
         assert "{" in board.page(re.findall(r'href="(/static/[^"]+\.css)"', korean)[0])  # The style sheet is served.
         token = {"Authorization": f"Bearer {board.person(1)[1]}"}
         assert requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=token, timeout=TIMEOUT_S).status_code == 201
+        # Web forwards this only if it has found the installed manifests.
+        assert board.ask("web", "GET", "boards").status_code == 200
     finally:
         board.down()
     assert (board.layout.data / "article/db.sqlite3").is_file()
