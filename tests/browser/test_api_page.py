@@ -6,12 +6,13 @@ from typing import Any
 
 import pytest
 import requests
-from accessibility import violations
 from drf_spectacular.validation import validate_schema
 from playwright.sync_api import Locator, Page, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
-from visitor import PASSWORD, Visitor
 from waiting import wait_until
+
+from .accessibility import violations
+from .visitor import PASSWORD, Visitor
 
 EXAMPLE_WRITER = 80  # The number of this file's account.
 
