@@ -6,13 +6,12 @@ from typing import Any
 
 import pytest
 import requests
-from drf_spectacular.validation import validate_schema
+import schemathesis
+from browser.accessibility import violations
+from browser.visitor import PASSWORD, Visitor
 from playwright.sync_api import Locator, Page, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
-
-from .accessibility import violations
-from .visitor import PASSWORD, Visitor
 
 EXAMPLE_WRITER = 80  # The number of this file's account.
 
@@ -32,6 +31,7 @@ def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[...
     page = member.open("/api")
     page.get_by_label("비밀번호").fill(PASSWORD)
     member.press("토큰 받기")  # "Get a token"
+    expect(page.locator("[data-outcome=granted]")).to_be_visible()
 
     created = execute(page, page.locator("#operations-Posts-articles_create"), "POST")
     assert created.status == 201
@@ -71,7 +71,7 @@ def document(board: EmbeddedBoard) -> Any:
 
 
 def test_the_document_is_valid_and_grouped_by_task(document: Any) -> None:
-    validate_schema(document)
+    schemathesis.openapi.from_dict(document).validate()
     operations = [operation for item in document["paths"].values() for operation in item.values()]
     assert len({operation["operationId"] for operation in operations}) == len(operations)
     assert set(re.findall(r"#/components/schemas/(\w+)", str(document))) == document["components"]["schemas"].keys()

@@ -7,6 +7,7 @@ from typing import Any
 
 REST_FRAMEWORK: dict[str, Any] = {
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
+    "DEFAULT_CONTENT_NEGOTIATION_CLASS": "servicekit.rest.negotiation.ProblemAwareNegotiation",
     "DEFAULT_PARSER_CLASSES": ["servicekit.rest.parsing.StrictJsonParser"],
     # Responses are always JSON, so DRF must not interpret a query parameter `format`.
     "URL_FORMAT_OVERRIDE": None,
