@@ -32,7 +32,7 @@ def write(servers: str, admin_directory: Path, directory: Path) -> None:
     properties = parse_properties(admin_file.read_text())  # There are none unless the board is secured.
     if properties:
         user = directory.name
-        # Derived from the administrator's password, so that it stays the same at every start, and is replaced along with that one.
+        # Derived from the administrator's password, it stays the same at every start, and is replaced along with that one.
         password = hmac.new(properties["sasl.jaas.config"].encode(), user.encode(), "sha256").hexdigest()
         kafka_clients.use_file(servers, str(admin_file))
         _create_user(servers, user, password)
