@@ -34,7 +34,7 @@ require_own_board() {
         refuse "other machines can reach a port of this board (WEB_ADDRESS, or ports in your override file)"
     fi
     # Staff can choose the mode on a page. On a new board the query fails, because there is no such table yet.
-    docker compose up --wait --no-recreate postgres
+    docker compose up --build --wait --no-recreate postgres
     mode=$(docker compose exec -T postgres psql -U board -At -c 'SELECT mode FROM site' web </dev/null 2>/dev/null || true)
     if [ "$mode" = club ]; then
         refuse "staff have made this a club's board"

@@ -79,7 +79,7 @@ def test_a_shared_board_is_refused_before_a_container_is_replaced(clone: Path, n
     done = shell(clone, "sh deploy/reload.sh")
     assert done.returncode == 1 and reason in done.stderr
     assert "COMPOSE_FILE" not in (clone / ".env").read_text()
-    assert "--build" not in (clone / "commands").read_text()
+    assert (clone / "commands").read_text() in ("", "compose up --build --wait --no-recreate postgres\n")
 
 
 def test_a_mode_that_the_next_command_would_lose_is_refused(clone: Path) -> None:
