@@ -33,6 +33,14 @@ require_own_board() {
     if [ "$ports" != "$loopback_ports" ]; then
         refuse "other machines can reach a port of this board (WEB_ADDRESS, or ports in your override file)"
     fi
+    # Clones share one board, so the running one may have the settings of another clone.
+    running=$(docker compose exec -T web env </dev/null 2>/dev/null || true)
+    if echo "$running" | grep -Eiq '^BOARD_(MODE=.*club|PUBLIC_URL=.|PROXY=.)'; then
+        refuse "the running board is public or a club's"
+    fi
+    if echo "$running" | grep '^BOARD_COMPOSE_ADDRESS=' | grep -Evq '=(127\.|\[?::1)'; then
+        refuse "other machines can reach the running board"
+    fi
     # Staff can choose the mode on a page. On a new board the query fails, because there is no such table yet.
     docker compose up --build --wait --no-recreate postgres
     mode=$(docker compose exec -T postgres psql -U board -At -c 'SELECT mode FROM site' web </dev/null 2>/dev/null || true)

@@ -238,9 +238,9 @@ def test_a_second_board_shares_nothing_with_the_first(clone: Path) -> None:
     assert resources(configuration(clone)) & resources(second) == {"postgres:17"}
     environment = second["services"]["web"]["environment"]
     assert environment["BOARD_UPLOADS"] == "/data/uploads"
-    assert environment["BOARD_LOCAL_URL"] == "http://127.0.0.1:28000"
-    assert environment["BOARD_COMPOSE_BROKERS"] == "127.0.0.1:29092,127.0.0.1:29093,127.0.0.1:29094"
-    assert environment["BOARD_COOKIE_SUFFIX"] == "2"
+    assert environment["BOARD_LOCAL_URL"] == "http://127.0.0.1:18000"
+    assert environment["BOARD_COMPOSE_BROKERS"] == "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094"
+    assert environment["BOARD_COOKIE_SUFFIX"] == "1"
 
 
 def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: Path) -> None:

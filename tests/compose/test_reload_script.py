@@ -16,7 +16,7 @@ DOCKER = """\
 #!/bin/sh
 case $2 in
     config) exec "{real}" "$@" ;;
-    exec) cat stored-mode ;;
+    exec) cat exec-output ;;
     *) echo "$*" >>commands ;;
 esac
 """
@@ -71,7 +71,9 @@ def test_plain_commands_have_the_mode_and_a_later_override_until_it_is_turned_of
         (".env", "BOARD_PUBLIC_URL=https://board.example.org", "BOARD_PUBLIC_URL"),
         (".env", "WEB_ADDRESS=0.0.0.0", "WEB_ADDRESS"),
         (OVERRIDE, "services: { article: { ports: ['8101:8000'] } }", "your override file"),
-        ("stored-mode", "club", "staff have made this a club's board"),
+        ("exec-output", "BOARD_PUBLIC_URL=https://board.example.org", "the running board is public"),
+        ("exec-output", "BOARD_COMPOSE_ADDRESS=0.0.0.0", "can reach the running board"),
+        ("exec-output", "club", "staff have made this a club's board"),
     ],
 )
 def test_a_shared_board_is_refused_before_a_container_is_replaced(clone: Path, name: str, text: str, reason: str) -> None:
