@@ -65,7 +65,7 @@ def _parameters(schema: AutoSchema) -> tuple[str, ...]:
     names: list[str] = []
     for declared in schema.get_override_parameters():
         if not isinstance(declared, OpenApiParameter):
-            names += force_instance(declared).fields
+            names += force_instance(declared).fields  # type: ignore[no-untyped-call]
         elif declared.location == OpenApiParameter.QUERY:
             names.append(declared.name)
     # DRF's generic views also take the parameters of their filters and their paginator.
@@ -85,5 +85,5 @@ def _body(schema: AutoSchema) -> BaseSerializer[Any] | None:
         return Serializer()  # Every field is unknown.
     if isinstance(declared, dict):  # By media type.
         declared = declared.get(JSON)
-    body = force_instance(declared)
+    body = force_instance(declared)  # type: ignore[no-untyped-call]
     return body if isinstance(body, BaseSerializer) else None

@@ -71,7 +71,7 @@ def _fetch(service: routes.Service) -> str:
 def _own_document() -> str:
     with override("en"):
         document = SchemaGenerator().get_schema(public=True)  # type: ignore[no-untyped-call]
-        rendered: bytes = OpenApiJsonRenderer().render(document, renderer_context={})  # type: ignore[no-untyped-call]
+        rendered: bytes = OpenApiJsonRenderer().render(document, renderer_context={})
     return rendered.decode()
 
 

@@ -70,7 +70,7 @@ class HomeArticleOutput(HomeEntryFields):
 
 class HomePopularOutput(HomeEntryFields):
     article_id = IdField()
-    score = serializers.IntegerField()
+    score = serializers.FloatField()
 
 
 class HomeOutput(serializers.Serializer[Any]):
