@@ -144,6 +144,9 @@ def test_only_a_browser_on_this_machine_gets_debug_pages(copy: SourceCopy) -> No
     for service in ("web", "article", SERVICE):  # Web forwards this path to article.
         foreign = copy.ask(service, "GET", "articles", headers=BROWSER | {"Host": "other.example"}, board_id=1)
         assert foreign.status_code == 400 and "INSTALLED_APPS" not in foreign.text
+    for path in ("/", "/v1/articles"):
+        proxied = requests.get(copy.urls["web"] + path, headers={"X-Forwarded-For": "192.0.2.1"}, timeout=ANSWER_TIMEOUT_SECONDS)
+        assert proxied.status_code == 403 and "proxy or tunnel" in proxied.text
 
 
 def test_manage_has_the_settings_of_the_running_board(copy: SourceCopy) -> None:

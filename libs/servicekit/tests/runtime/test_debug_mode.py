@@ -57,8 +57,10 @@ def fail(password: str) -> None:
 
 def test_a_debug_page_shows_no_password() -> None:
     request = RequestFactory().post("/", {"new_password": HIDDEN, "title": "shown".upper()}, HTTP_COOKIE=f"session_1={HIDDEN}")
+    authorization = HIDDEN
+    sent = {"X-Service-Key": authorization}
     try:
-        fail(HIDDEN)
+        fail(sent["X-Service-Key"])
     except ValueError:
         reporter = ExceptionReporter(request, *sys.exc_info())
     reporter.filter = SecretsFilter()

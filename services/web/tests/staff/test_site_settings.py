@@ -121,6 +121,13 @@ def test_staff_choose_the_mode(staff: Visitor, guest: Visitor) -> None:
     assert staff.post(PAGE, mode="learner").status == 303 and 'href="/learn"' in guest.get("/login").html
 
 
+def test_a_board_with_debug_pages_cannot_become_a_club(staff: Visitor, settings: Any) -> None:
+    current.change(mode="learner")
+    settings.DEBUG = True
+    assert "A club cannot have debug pages" in staff.post(PAGE, mode="club").text
+    assert current.site.mode == "learner"
+
+
 def test_page_works_while_the_article_service_is_down(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*arguments: Any) -> None:
         raise Unavailable("the article service is down")

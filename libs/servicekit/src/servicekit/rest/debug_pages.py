@@ -13,7 +13,7 @@ from django.views.debug import SafeExceptionReporterFilter
 from servicekit.rest import problems
 
 _LOGIN_IN_URL = re.compile(r"(?<=://)\S*@")
-_SECRET_VARIABLE = re.compile("password|secret|token|private_key", re.IGNORECASE)
+_SECRET_VARIABLE = re.compile("password|secret|token|private_key|authorization|credentials", re.IGNORECASE)
 
 
 class DebugPagesMiddleware:
@@ -64,4 +64,12 @@ class SecretsFilter(SafeExceptionReporterFilter):
         return self._without_secrets(variables).items()
 
     def _without_secrets(self, values: dict[str, Any]) -> dict[str, Any]:
-        return {name: self.cleansed_substitute if _SECRET_VARIABLE.search(name) else value for name, value in values.items()}
+        cleansed: dict[str, Any] = {}
+        for name, value in values.items():
+            if _SECRET_VARIABLE.search(name):
+                cleansed[name] = self.cleansed_substitute
+            elif type(value) is dict:  # Such as headers or a form's fields. `isinstance` would evaluate a lazy object.
+                cleansed[name] = self.cleanse_setting("", value)
+            else:
+                cleansed[name] = value
+        return cleansed

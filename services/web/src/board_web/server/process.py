@@ -33,6 +33,7 @@ from board_web.mail import smtp
 from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
 from board_web.server.cors import CrossOrigin
+from board_web.server.debug_guard import RefuseProxies
 from board_web.server.protocol import BoundedHeadProtocol
 from board_web.site.current import current
 from board_web.site.mode import is_club
@@ -119,10 +120,11 @@ def serve(host: str, port: int) -> None:
             debug_mode.refuse(debug_mode.CLUB_OBJECTION)
         pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
+        # Each layer passes on what is not its own.
+        layers = CrossOrigin(Streams(Gateway(Uploads(RequestThreads(application))), feed, pages))
         config = uvicorn.Config(
             ServeStaticASGI(
-                # Each layer passes on what is not its own.
-                CrossOrigin(Streams(Gateway(Uploads(RequestThreads(application))), feed, pages)),
+                RefuseProxies(layers) if settings.DEBUG else layers,
                 root=None if settings.DEBUG else settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,

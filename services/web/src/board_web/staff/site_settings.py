@@ -1,5 +1,6 @@
 """The staff's settings page. This view saves only the site's mode; the page's other forms submit to their own views."""
 
+from django.conf import settings
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
@@ -31,6 +32,8 @@ class ModeForm(Form):
         if fixed := mode.fixed_mode():  # The environment variable BOARD_MODE overrides the choice of staff.
             self.data = {"mode": fixed}  # So that the form shows the mode that is in force.
             raise ValidationError(_("This cannot be changed here."))
+        if settings.DEBUG and self.cleaned_data["mode"] == Mode.CLUB:
+            raise ValidationError(_("A club cannot have debug pages. First start the board without reloading."))
         return str(self.cleaned_data["mode"])
 
 

@@ -1,0 +1,20 @@
+"""Keeps a proxy or tunnel that the settings do not name away from the debug pages of web, and of the services behind it."""
+
+from http import HTTPStatus
+
+from board_web.asgi import Application, Receive, Scope, Send, refuse
+from board_web.pages.proxy_problems import PROXY_HEADERS
+
+REFUSAL = "This board shows debug pages, so it refuses requests through a proxy or tunnel. Start it without reloading."
+
+
+class RefuseProxies:
+    def __init__(self, application: Application) -> None:
+        self._application = application
+        self._proxy_headers = {name.lower().encode() for name in PROXY_HEADERS}
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if any(name in self._proxy_headers for name, _ in scope["headers"]):
+            await refuse(send, HTTPStatus.FORBIDDEN, REFUSAL)
+        else:
+            await self._application(scope, receive, send)
