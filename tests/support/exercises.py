@@ -195,7 +195,7 @@ def _ranking(reader: Reader, day: str) -> list[dict[str, Any]]:
 
 def _last_assignment(log: str) -> str:
     """Return the last line of a worker's log that names its partitions. Its time tells one start from the next."""
-    lines = [line for line in log.splitlines() if "assigned article-topic-" in line]
+    lines = [line for line in log.splitlines() if re.search(r"assigned [\w-]+ from \d", line)]
     return lines[-1] if lines else ""
 
 
