@@ -21,8 +21,6 @@ def build(server_url: str, *, shows_kafka: bool) -> Json:
     ids_future = http.part(examples.find_ids)
     services = routes.services()
     documents = sources.documents.load()
-    # Client generators warn of a media type with a wildcard. The route also takes application/octet-stream.
-    del documents[routes.WEB]["paths"]["/v1/pictures"]["post"]["requestBody"]["content"]["image/*"]
     if not shows_kafka:
         del documents[routes.WEB]["paths"][GROUPS_PATH]
     document: Json = {

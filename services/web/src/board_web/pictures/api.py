@@ -139,12 +139,7 @@ class PicturesView(UploadView):
         """List the caller's pictures by id, with the quota."""
         return Response(PictureListOutput(_list(request, PICTURES)).data)
 
-    @extend_schema(
-        # Some client generators skip an operation whose only media type has a wildcard.
-        request={"image/*": OpenApiTypes.BINARY, "application/octet-stream": OpenApiTypes.BINARY},
-        parameters=[AltQuery, KEY],
-        responses={201: PictureOutput},
-    )
+    @extend_schema(request={"image/*": OpenApiTypes.BINARY}, parameters=[AltQuery, KEY], responses={201: PictureOutput})
     def post(self, request: Request) -> Response:
         """Add a JPEG, PNG, WebP, GIF, HEIC, AVIF or BMP of at most 100 MB: as the body, or as the multipart field `file`.
 
