@@ -29,6 +29,7 @@ JSON = "application/json"
 def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
     """A fake of the article service and read-view."""
     found, fresh = BoardServices(), articles.Articles()
+    found.article(id="5")  # `write` comments on this one by default.
     for name, value in found.settings.items():
         setattr(settings, name, value)
     for module in (api, writers_api):
