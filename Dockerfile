@@ -89,6 +89,14 @@ RUN pip install --quiet --no-index --no-deps /wheel/*.whl && \
     install -d -o board /keys/public /keys/private /data /data/ledger /drill-key /brokers/broker-1 /brokers/broker-4
 COPY --from=scripts /opt/board /opt/board
 
+# An override file may give the container `topics` and the brokers one image, so this one can also be a broker and run its tools.
+FROM code AS topics
+COPY --from=broker /etc/kafka /etc/kafka
+COPY --from=broker /opt/kafka /opt/kafka
+RUN ln -sf bash /bin/sh && install -d -o board /app /var/lib/kafka/data && \
+    for tool in /opt/kafka/bin/*; do ln -s "$tool" "/usr/bin/$(basename "$tool" .sh)"; done
+USER board
+
 FROM code AS service
 # Packages that only development needs; docker-compose.dev.yml names them.
 ARG TOOLS=""

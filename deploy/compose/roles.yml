@@ -176,10 +176,11 @@ services:
     <<: *jobs
     environment: *pages-environment
 
-  # Prepares the cluster, as Kafka's administrator. The image has all code, and runs as root.
+  # Prepares the cluster, as Kafka's administrator. Only root can write into a new volume.
   kafka-setup:
     <<: *ours
     image: board${BOARD_NUMBER:-}/topics
+    user: root
     entrypoint: [sh, -ec]
     environment:
       <<: *service-environment

@@ -305,9 +305,9 @@ services:
 
   topics:
     extends: { file: roles.yml, service: kafka-setup }
-    build: { context: ../.., target: code }
-    command: [python3 -m board_cli.compose.topics]
-    user: board
+    build: { context: ../.., target: topics }
+    command: [/opt/board/scripts/topics.sh]
+    volumes: []
     depends_on: { acls: *completed }
 
   databases:

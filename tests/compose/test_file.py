@@ -145,7 +145,7 @@ def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(cont
     for name in SERVICES:
         assert having(f"{name}-client") == {
             container_name for container_name in containers if container_name.startswith(name)
-        } | {"secrets" if SERVICES[name].is_built_in else "acls"}
+        } | ({"secrets"} if SERVICES[name].is_built_in else {"acls", "topics"})
     assert having("authority-secrets") == {"secrets"}
     assert having("brokers-secrets") == {*BROKERS, "broker-4", "secrets", "board-scripts"}
     assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics", "kafka"}

@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 from board_cli.services import ROOT
 from waiting import wait_until
 from wheels import clone_as_on_windows
@@ -53,3 +54,26 @@ def test_post_written_by_an_earlier_version_survives_the_upgrade(
         assert "\nconfirmed: " in today.board("drill", "leader-dies")
     finally:
         today.run("down", "--volumes", "--remove-orphans", "--timeout", "15")
+
+
+def test_override_that_renames_the_images_of_release_1_0_0_starts_a_secured_board(engine: None, tmp_path: Path) -> None:
+    """In that release, `topics` shared its image with the brokers, and `acls` with `secrets`."""
+    project = Project(root=clone_as_on_windows(tmp_path, mode=0o644))
+    released = subprocess.check_output(["git", "show", "ac382efe:docker-compose.yml"], cwd=ROOT, timeout=60)
+    containers = yaml.safe_load(released)["services"]
+    renamed = {name: {"image": container["image"].replace("board/", "renamed/")} for name, container in containers.items()}
+    (project.root / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": renamed}))
+    (project.root / ".env").write_text("BOARD_SECURE=on\n")
+
+    def compose(arguments: str) -> str:
+        done = project.paste([f"docker compose {arguments}"])
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    try:
+        compose("up --build --wait")
+        project.addresses().post("새 글")
+        assert "no difference" in compose("run --rm board verify")
+        assert "User:article" in compose("run --rm kafka kafka-acls.sh --bootstrap-server broker-1:19092 --list")
+    finally:
+        project.run("down", "--volumes", "--timeout", "15")

@@ -65,9 +65,9 @@ SECURING = """
 TOPICS_ONCE = """
   topics:
     extends: { file: roles.yml, service: kafka-setup }
-    build: { context: ../.., target: code }
-    command: [python3 -m board_cli.compose.topics]
-    user: board
+    build: { context: ../.., target: topics }
+    command: [/opt/board/scripts/topics.sh]
+    volumes: [@ADDED]
     depends_on: { acls: *completed }
 """
 DATABASES_ONCE = """
@@ -299,7 +299,7 @@ def _dependencies(service: Service, role: str) -> dict[str, str]:
         if service.keys:
             needs[f"{service.name}-keys"] = "completed"
         if not service.is_built_in:
-            needs["acls"] = "completed"  # It writes this service's passwords.
+            needs["topics"] = "completed"  # This service's passwords are written by then.
         return needs
     needs = {"web-keys": "completed", "topics": "completed", "valkey": "healthy"}
     if service.database:
