@@ -22,7 +22,7 @@ from rich.console import Console
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import check
 from tinykraft.testing.ports import free_ports
-from tinykraft.testing.settings import HOST, RECORD_VALIDATION, STRICT_REQUESTS, test_settings
+from tinykraft.testing.settings import HOST, STRICT_REQUESTS, test_settings
 from tinykraft.testing.topics import replace_topic
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -108,7 +108,7 @@ def broker_of(tree: Path) -> Iterator[ProfiledBroker]:
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(str(tree / source) for source in SOURCES)}
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, Path(directory, "log").open("w") as log:
         settings = test_settings(Path(directory, "data"), port, {"log.retention.ms": "-1"})
-        del settings[RECORD_VALIDATION], settings[STRICT_REQUESTS]  # Compare the defaults.
+        del settings[STRICT_REQUESTS]  # Compare the defaults.
         options = [word for name, value in settings.items() for word in ("--override", f"{name}={value}")]
         command = [sys.executable, "-c", COUNTING_BROKER, str(tree), *options]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=environment, text=True) as process:

@@ -146,7 +146,7 @@ def test_checked_batches_without_acks_survive_an_immediate_close(
 
 @pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
 def retaining(request: pytest.FixtureRequest) -> Iterator[Raw]:
-    """A connection to a broker with a retention of one second. Ours has the default of other brokers than test brokers."""
+    """A connection to a broker with a retention of one second. Ours stores plausible batches unchecked."""
     settings = {"log.retention.ms": "1000", "log.retention.check.interval.ms": "100", "num.partitions": "3"}
     if request.param == "ours":
         broker = BrokerProcess(overrides=settings | {"log.record.validation.enable": "false"})

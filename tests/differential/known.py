@@ -67,9 +67,9 @@ def _continues_a_session(difference: Difference) -> bool:
 KNOWN = (
     Known(
         "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
-        "[malformed batches](../broker/README.md#checks-of-records) and a few more requests.",
+        "[a few more requests](../broker/README.md#strict-requests).",
         "It refuses them.",
-        "Set `log.record.validation.enable=true` and `request.strict.enable=true`.",
+        "Set `request.strict.enable=true`.",
     ),
     Known(
         "With one broker, a new topic is known at once.",

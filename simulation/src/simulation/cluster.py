@@ -60,6 +60,8 @@ FIVE_SETTINGS = {
     "offsets.topic.replication.factor": "4",
     "transaction.state.log.replication.factor": "4",
     "max.connections": "50",
+    # All other runs check every record, so these cover the brokers that trust a batch's header.
+    "log.record.validation.enable": "false",
 }
 FAULTS_UNTIL_MS = 48_000
 RUN_MS = 61_000  # The least duration of a run, in virtual time.

@@ -540,7 +540,7 @@ BROKER_SETTINGS = (
         "How long an unclean election waits for replicas to report their logs; not in Apache Kafka.",
         low=0,
     ),
-    Setting("log.record.validation.enable", "boolean", False, "Check every produced record, as Apache Kafka always does."),
+    Setting("log.record.validation.enable", "boolean", True, "Check every produced record, as Apache Kafka always does."),
     Setting("request.strict.enable", "boolean", False, "Also refuse the harmless requests that Apache Kafka refuses."),
     Setting("auto.leader.rebalance.enable", "boolean", True, "Move leadership back to preferred leaders."),
     Setting("leader.imbalance.check.interval.seconds", "long", 300, "Interval of checks for preferred leaders.", low=1),

@@ -18,6 +18,5 @@ def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | Non
         "advertised.listeners": f"PLAINTEXT://{HOST}:{port}",
         "log.dirs": str(directory),
         "group.initial.rebalance.delay.ms": "0",
-        RECORD_VALIDATION: "true",
         STRICT_REQUESTS: "true",
     } | dict(overrides or {})
