@@ -12,7 +12,8 @@ from setuptools.command.build_py import build_py
 from setuptools.command.sdist import sdist
 
 # setuptools runs this in the service's directory, which is either an unpacked source distribution or services/NAME.
-HOOK = runpy.run_path("pdm_build.py" if Path("pdm_build.py").is_file() else "../../pdm_build.py")
+HOOK_PATH = "libs/wire/pdm_build.py"
+HOOK = runpy.run_path(HOOK_PATH if Path(HOOK_PATH).is_file() else f"../../{HOOK_PATH}")
 
 
 class BuildModules(build_py):

@@ -29,6 +29,8 @@ def build(directory: str, member: str) -> None:
 
 
 def main(directory: str, *members: str) -> None:
+    # The launcher compiles the record loop itself: once for all members, and again after an edit.
+    os.environ["TINYKRAFT_COMPILED"] = "0"
     # A build leaves state in its process, so each one gets a new process.
     with multiprocessing.get_context("fork").Pool(min(len(members), os.cpu_count() or 1), maxtasksperchild=1) as pool:
         pool.map(partial(build, os.path.abspath(directory)), members, chunksize=1)

@@ -55,9 +55,13 @@ def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Pat
 @pytest.mark.parametrize("member", sorted(set(MEMBERS) - OF_USERS), ids=lambda path: str(path.relative_to(ROOT)))
 def test_member_is_built_as_the_root_is(member: Path) -> None:
     tables = manifest(member)
-    assert tables["build-system"] == manifest(ROOT)["build-system"]
+    expected = manifest(ROOT)["build-system"]
+    if member not in {ROOT / "broker", *NOT_IN_THE_ROOT}:  # Only these contain the broker, whose record loop is compiled.
+        expected["requires"] = [text for text in expected["requires"] if Requirement(text).name != "cython"]
+    assert tables["build-system"] == expected
     # The back end ignores a hook that does not exist, and would build a wheel without requirements.
-    assert (member / tables["tool"]["pdm"]["build"]["custom-hook"]).resolve() == ROOT / "pdm_build.py"
+    assert (member / tables["tool"]["pdm"]["build"]["custom-hook"]).resolve() == ROOT / "libs/wire/pdm_build.py"
+    assert tables["tool"]["pdm"]["build"]["wheel-data"] == manifest(ROOT)["tool"]["pdm"]["build"]["wheel-data"]
     for name in tables["project"].get("license-files", []):
         assert (member / name).read_bytes() == (ROOT / name).read_bytes(), "copy the root's"
 
