@@ -7,10 +7,10 @@ named results (figures). bench/METHOD.md describes each measurement.
 import argparse
 import os
 from collections.abc import Callable
-from contextlib import nullcontext
 from dataclasses import dataclass
 
 from bench.broker import (
+    compaction,
     consumer_groups,
     encoded_requests,
     failover,
@@ -24,14 +24,15 @@ from bench.broker import (
     reassignment,
     secure,
     share_consumers,
+    small_requests,
     transactions,
 )
 from bench.broker import measurements as measure
 from bench.broker.sides import LARGE_TOPIC, Side
 from bench.harness import network
-from bench.harness.brokers import CHECKED, Broker, CustomCluster, OurBroker, SecuredCluster, installed_wheel
+from bench.harness.brokers import Broker, CustomCluster, InterpretedBroker, OurBroker, SecuredCluster, installed_wheel
 from bench.harness.memory import drop_page_cache, resident_free_memory
-from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, SHAPES, THEIRS, Figures, Setup
+from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, RELEASE, SHAPES, THEIRS, Figures, Setup
 
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
@@ -40,6 +41,8 @@ SECURE_ROUND, SHARED_ROUND = 0.5, 0.5
 # The data that is reassigned without and with a throttle, as multiples of --megabytes.
 MOVED, THROTTLED = 5, 0.5
 FEW_ROUNDS = 3
+# All rounds of small requests share a topic, because deleting its many partitions would cost CPU time in later rounds.
+WIDE_TOPIC = "wide"
 # The memory of one producer with a full queue, and some to spare.
 CLIENT_BYTES = 500_000_000
 
@@ -91,21 +94,43 @@ def encoded(side: Side, number: int) -> Figures:
 
 
 def checked_records(side: Side, number: int) -> Figures:
-    """Repeat the measurements of produce with brokers that check every record. Ours are new, since that needs a restart."""
-    with nullcontext(side.warm()) if side.name == THEIRS else side.fresh(overrides=CHECKED) as broker:
-        measure.first_record(broker)
-        figures: Figures = {}
-        runs = [(measure.produce, 1000, side.total_bytes), (measure.produce, 100, side.total_bytes // 4)]
-        if side.options.brokers == 1:
-            runs += [(encoded_requests.produce, record_bytes, side.total_bytes) for record_bytes in (1000, 100)]
-        for index, (produce, record_bytes, total) in enumerate(runs):
-            topic = f"checked-{number}-{index}"
+    figures: Figures = {}
+    for codec in encoded_requests.CODECS:
+        figures |= _produce_events(side.warm(), f"checked-{number}-{codec}", codec, side.total_bytes)
+    return figures
+
+
+def without_compiler(side: Side, number: int) -> Figures:
+    """Repeat the plain case of `checked_records` with the interpreted record loop, which is slow and gets less data."""
+    topic = f"interpreted-{number}"
+    if side.name == THEIRS:
+        figures = _produce_events(side.warm(), topic, "plain", side.total_bytes)
+    else:
+        with InterpretedBroker() as broker:
+            measure.first_record(broker)
             drop_page_cache()
-            with resident_free_memory(total * broker.replication_factor + CLIENT_BYTES):
-                figures |= produce(broker, topic, record_bytes, total)
-            if produce is measure.produce:  # The other one deletes its topic itself.
-                measure.delete_topic(broker, topic)
-    return {f"every record checked, {name}": value for name, value in figures.items()}
+            figures = _produce_events(broker, topic, "plain", side.total_bytes // 4)
+    return {f"without a compiler, {name}": value for name, value in figures.items()}
+
+
+def compact(side: Side, number: int) -> Figures:
+    broker = side.warm()
+    with resident_free_memory(side.total_bytes + CLIENT_BYTES):
+        return compaction.compact(broker, f"compacted-{number}", side.total_bytes // 4)
+
+
+def wide_requests(side: Side, number: int) -> Figures:
+    broker = _warm_with_wide_topic(side)
+    with resident_free_memory(side.total_bytes + CLIENT_BYTES):
+        return small_requests.many_partitions(broker, WIDE_TOPIC, side.options.seconds / 3)
+
+
+def small_producers(side: Side, number: int) -> Figures:
+    return small_requests.small_producers(_warm_with_wide_topic(side), WIDE_TOPIC, side.options.seconds / 3)
+
+
+def offset_commits(side: Side, number: int) -> Figures:
+    return small_requests.offset_commits(_warm_with_wide_topic(side), WIDE_TOPIC, side.options.seconds / 3)
 
 
 def single_records(side: Side, number: int) -> Figures:
@@ -267,6 +292,18 @@ def stored_data(side: Side, number: int) -> Figures:
     return maintenance.longest_waits()
 
 
+def _produce_events(broker: Broker, topic: str, codec: str, total_bytes: int) -> Figures:
+    # With keys, headers and framing, a log is up to twice as large as its values.
+    with resident_free_memory(2 * total_bytes * broker.replication_factor):
+        return encoded_requests.produce_events(broker, topic, codec, total_bytes)
+
+
+def _warm_with_wide_topic(side: Side) -> Broker:
+    broker = side.warm()
+    side.prepared(WIDE_TOPIC, lambda: measure.create_topic(broker, WIDE_TOPIC, partitions=small_requests.TOPIC_PARTITIONS))
+    return broker
+
+
 def _warm_for_transactions(side: Side) -> Broker:
     broker = side.warm()
     side.prepared("transactions", lambda: transactions.warm_up(broker))
@@ -335,13 +372,18 @@ class Measurement:
 # The measurements on warmed-up brokers follow each other, so that these are started only once. Those that kill come last among
 # them, because a restarted JVM is cold.
 MEASUREMENTS = {
-    "start": Measurement(start, starts, has_own_brokers=True),
+    "start": Measurement(start, starts, baselines=(RELEASE,), has_own_brokers=True),
     "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
+    "small-producers": Measurement(small_producers, setups=(1,), warm_up_rounds=10),
+    "offset-commits": Measurement(offset_commits, setups=(1,), warm_up_rounds=10),
+    "many-partitions": Measurement(wide_requests, setups=(1,), warm_up_rounds=5),
     "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,), warm_up_rounds=5),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), warm_up_rounds=1),
-    "checked-records": Measurement(checked_records, warm_up_rounds=5),
-    "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER)),
+    "checked-records": Measurement(checked_records, unpublished=3, warm_up_rounds=3),
+    "without-compiler": Measurement(without_compiler, setups=(1,), warm_up_rounds=1),
+    "compaction": Measurement(compact, setups=(1,), warm_up_rounds=2),
+    "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER, RELEASE)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
@@ -353,7 +395,7 @@ MEASUREMENTS = {
     "transactions": Measurement(commits, setups=(3,)),
     "read-committed": Measurement(read_committed, setups=(3,)),
     "move": Measurement(move, setups=(3,), warm_up_rounds=1),
-    "create-partitions": Measurement(create_partitions, setups=(3,), warm_up_rounds=1),
+    "create-partitions": Measurement(create_partitions, setups=(3,), warm_up_rounds=2),
     "stalled-readers": Measurement(stalled_readers, once, only_waits=True),
     "throttle": Measurement(throttle, once, (3,), only_waits=True),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),

@@ -7,6 +7,8 @@ import os
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import pairwise
 from typing import TypeVar
 
@@ -20,9 +22,12 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     PartitionData,
     TopicData,
 )
+from tinykraft_wire.protocol.messages.produce import ProduceResponse
+from tinykraft_wire.record.builder import build_batch
 
 from bench.broker.measurements import delete_topic
 from bench.harness.brokers import BreakableCluster, Broker
+from bench.harness.senders import PRODUCE_VERSION, produce_request
 from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
@@ -194,12 +199,39 @@ def break_leader(
 
 
 def create_partitions(broker: Broker, topic: str) -> Figures:
-    """Measure the seconds until 1,000 new partitions have leaders. The brokers are left without them, and idle."""
-    seconds = _seconds_to_create(broker, topic)
+    """Measure the seconds until 1,000 new partitions have leaders, and until each has acknowledged a record with acks=all.
+
+    A broker lists a partition before it has created the log. The brokers are left without the partitions, and idle.
+    """
+    began = time.monotonic()
+    listed_seconds = _seconds_to_create(broker, topic)
+    with ThreadPoolExecutor(len(NODES)) as pool:
+        written = sum(pool.map(partial(_write_to_led_partitions, broker, topic), NODES))
+    writable_seconds = time.monotonic() - began
+    if written != PARTITIONS_OF_GROWTH:
+        raise RuntimeError(f"{broker.name}: {written} of {PARTITIONS_OF_GROWTH} partitions were written to")
     _wait_until_quiet(broker)
     delete_topic(broker, topic)
     _wait_until_quiet(broker)
-    return {"1,000 partitions created, s": seconds}
+    return {"1,000 partitions created, s": listed_seconds, "1,000 partitions created and written to, s": writable_seconds}
+
+
+def _write_to_led_partitions(broker: Broker, topic: str, node_id: int) -> int:
+    """Write a record to each partition that a broker leads, retrying those that refuse it. Return their number."""
+    batch = build_batch([(None, b"x")], time.time_ns() // 1_000_000)
+    with Connections(broker.bootstrap_servers, "bench") as connections:
+        partitions = poll_until(lambda: connections.metadata([topic]).topics[0].partitions, bool)
+        led = {partition.partition_index for partition in partitions if partition.leader_id == node_id}
+        written: set[int] = set()
+
+        def write_the_rest() -> bool:
+            request = produce_request(topic, led - written, batch)
+            (response,) = connections.node(node_id).ask(request, ProduceResponse, version_max=PRODUCE_VERSION).responses
+            written.update(partition.index for partition in response.partition_responses if not partition.error_code)
+            return written == led
+
+        poll_until(write_the_rest, bool)
+    return len(written)
 
 
 def growth(broker: BreakableCluster, topic: str) -> Figures:

@@ -41,7 +41,7 @@ from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, List
 from tinykraft_wire.record.builder import build_batch
 
 from bench.broker.large_requests import NAMES, PARTITIONS, RawClient
-from bench.harness.brokers import UNCHECKED
+from bench.harness.brokers import DEFAULTS
 from bench.harness.latency_probe import LatencyProbe
 from bench.harness.stored_files import PRODUCERS, SmallBatches, now_ms, write_internal_topic, write_segments
 from bench.report.table import Figures
@@ -138,7 +138,7 @@ def longest_waits() -> Figures:
 
 def follower(probe: LatencyProbe, batches: SmallBatches) -> None:
     """Measure the worst truncation: after a clean restart, broker 2 has no checkpoint in memory and replays the whole segment."""
-    with Cluster(3, UNCHECKED) as cluster:
+    with Cluster(3, DEFAULTS) as cluster:
         addresses = [(HOST, cluster.brokers[node_id].port) for node_id in (1, 2)]
         with closing(RawClient(addresses)) as client:
             client.create(["big"], 1)

@@ -164,13 +164,15 @@ def _assignment(connections: Connections, topic: str) -> Assignment:
 
 def _stored_bytes(broker: Broker, topic: str, assignment: Assignment) -> int:
     """Return the total log size of the first replica of each partition."""
-    total = 0
     with Connections(broker.bootstrap_servers, "bench") as connections:
-        for index, replicas in enumerate(assignment):
-            request = DescribeLogDirsRequest(topics=[DescribableLogDirTopic(topic=topic, partitions=[index])])
-            (directory,) = connections.node(replicas[0]).ask(request, DescribeLogDirsResponse).results
-            total += sum(partition.partition_size for stored in directory.topics for partition in stored.partitions)
-    return total
+        return sum(replica_bytes(connections, replicas[0], topic, index) for index, replicas in enumerate(assignment))
+
+
+def replica_bytes(connections: Connections, node_id: int, topic: str, index: int) -> int:
+    """Return the size of a partition's log on one broker."""
+    request = DescribeLogDirsRequest(topics=[DescribableLogDirTopic(topic=topic, partitions=[index])])
+    (directory,) = connections.node(node_id).ask(request, DescribeLogDirsResponse).results
+    return sum(partition.partition_size for stored in directory.topics for partition in stored.partitions)
 
 
 def _tinykraft(broker: Broker, *arguments: str) -> None:

@@ -18,6 +18,7 @@ from bench.broker import secure
 from bench.harness import network
 from bench.harness.brokers import (
     Broker,
+    EarlierBroker,
     EarlierCluster,
     FloorServer,
     KafkaBroker,
@@ -28,7 +29,7 @@ from bench.harness.brokers import (
     client_settings,
 )
 from bench.harness.memory import drop_page_cache
-from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, THEIRS
+from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, RELEASE, THEIRS
 
 MEGABYTE = 1_000_000
 # The topic that warms up both sides. Cold readers later read it from the start.
@@ -40,7 +41,7 @@ REQUESTS_PER_MEGABYTE, SMALL_PRODUCERS = 10, 4
 SMALL_SHARE, SECURE_SHARE = 0.1, 0.4
 DELAY_MS = 1.0
 KINDS: dict[int | str, dict[str, Callable[..., Broker]]] = {
-    1: {OURS: OurBroker, THEIRS: KafkaBroker, FLOOR: FloorServer},
+    1: {OURS: OurBroker, THEIRS: KafkaBroker, FLOOR: FloorServer, RELEASE: partial(EarlierBroker, RELEASE)},
     3: {OURS: OurCluster, THEIRS: KafkaCluster, EARLIER: partial(EarlierCluster, EARLIER)},
     HOSTS: {name: partial(network.SeparateHosts, name, DELAY_MS) for name in (OURS, THEIRS)},
 }
@@ -74,7 +75,8 @@ class Side:
             measure.first_record(broker)
             if self.name != FLOOR:
                 # On loopback our side needs the whole topic too, for its cold readers.
-                share = SMALL_SHARE if self.name == OURS and self.options.setup == HOSTS else 1
+                has_cold_readers = self.name == OURS and self.options.setup != HOSTS
+                share = 1 if self.name == THEIRS or has_cold_readers else SMALL_SHARE
                 total = int(self.options.warm_up * MEGABYTE * share)
                 measure.produce(broker, LARGE_TOPIC, 1000, total)
                 measure.consume(broker, LARGE_TOPIC, total // 2000, 1000)

@@ -4,6 +4,7 @@ Each class is a context manager. Clusters use replication factor 3 and min.insyn
 """
 
 import atexit
+import compileall
 import os
 import shutil
 import signal
@@ -19,17 +20,17 @@ from typing import Any, Protocol, Self
 
 import wheels
 from peers.apache_kafka import HOST, ApacheKafka
-from peers.earlier import unpack
+from peers.earlier import SOURCES, unpack
 from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
-from tinykraft.testing.settings import RECORD_VALIDATION
+from tinykraft.testing.settings import STRICT_REQUESTS
 
 READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
-# Test brokers check every record. The benchmarks start ours as test brokers, but measure the default unless a row says otherwise.
-UNCHECKED, CHECKED = {RECORD_VALIDATION: "false"}, {RECORD_VALIDATION: "true"}
+# The benchmarks start our clusters as test brokers, which are stricter than others. This restores the shipped defaults.
+DEFAULTS = {STRICT_REQUESTS: "false"}
 # The login of clients of secured brokers. It is not a super user, so the ACLs are checked.
 USER = "bench"
 SECURITY = Security("SASL_SSL", "SCRAM-SHA-512", users={USER: "all topic bench-*; read group bench"})
@@ -63,6 +64,7 @@ class OurBroker:
 
     def __init__(self, python: Path | str = sys.executable, overrides: Mapping[str, str] | None = None) -> None:
         self.overrides = overrides or {}
+        self.environment = dict(os.environ)
         self.program = Path(python).with_name("tinykraft")
         self.directory = Path(tempfile.mkdtemp(prefix="board-bench-"))
         self.port, self.controller_port = free_ports(2)
@@ -93,7 +95,9 @@ class OurBroker:
     def __enter__(self) -> Self:
         self.started_at = time.monotonic()
         with (self.directory / "log").open("wb") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment
+            )
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -105,6 +109,36 @@ class OurBroker:
             self.process.kill()
             self.process.wait()
         shutil.rmtree(self.directory, ignore_errors=True)
+
+
+class InterpretedBroker(OurBroker):
+    """Our broker as it runs where the installation has found no compiler."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.environment["TINYKRAFT_COMPILED"] = "0"
+
+
+class EarlierBroker(OurBroker):
+    """Our broker as it was at a commit, with the defaults of that time. Raises CalledProcessError if git has no broker there."""
+
+    def __init__(self, commit: str) -> None:
+        root = _unpacked(commit)
+        super().__init__()
+        self.name = commit
+        self.environment["PYTHONPATH"] = os.pathsep.join(str(root / source) for source in SOURCES)
+
+
+@cache
+def _unpacked(commit: str) -> Path:
+    """Return a directory with a commit's sources and their bytecode, without which a start would be much slower."""
+    directory = Path(tempfile.mkdtemp(prefix="board-bench-sources-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    unpack(commit, directory)
+    compileall.compile_dir(directory, quiet=1)
+    # Otherwise the broker's first fsync would wait for these files.
+    os.sync()
+    return directory
 
 
 class FloorServer(OurBroker):
@@ -143,7 +177,7 @@ class OurCluster:
     replication_factor = 3
 
     def __init__(self, overrides: Mapping[str, str] | None = None) -> None:
-        self.cluster = Cluster(3, {**UNCHECKED, **(overrides or {})})
+        self.cluster = Cluster(3, {**DEFAULTS, **(overrides or {})})
         self.started_at = 0.0
 
     @property
@@ -260,7 +294,7 @@ class CustomCluster:
         self.started_at = 0.0
         overrides = REPLICATED if count > 1 else {}
         self.nodes: Cluster | ApacheKafka = (
-            Cluster(count, UNCHECKED | overrides, controllers=controllers, racks=racks, security=security)
+            Cluster(count, DEFAULTS | overrides, controllers=controllers, racks=racks, security=security)
             if name == OurCluster.name
             else ApacheKafka(count, overrides=overrides, as_shipped=True, controllers=controllers, racks=racks, security=security)
         )

@@ -26,7 +26,7 @@ from typing import Self, TypeVar
 from peers.apache_kafka import CLUSTER_ID, KafkaNode
 from tinykraft.testing import BrokerProcess
 
-from bench.harness.brokers import REPLICATED, UNCHECKED
+from bench.harness.brokers import DEFAULTS, REPLICATED
 from bench.harness.requirements import NotRun
 
 NODES, CLIENTS = (1, 2, 3), 100
@@ -180,7 +180,7 @@ class SeparateHosts:
             "log.dirs": str(directory / "data"),
         }
         if self.name == "ours":
-            return BrokerProcess(UNCHECKED | settings, directory, port=CLIENT_PORT, cluster_id=CLUSTER_ID)
+            return BrokerProcess(DEFAULTS | settings, directory, port=CLIENT_PORT, cluster_id=CLUSTER_ID)
         node = KafkaNode(directory, as_shipped=True)
         node.format(settings)
         return node

@@ -18,6 +18,8 @@ from bench.harness.requirements import NotRun
 OURS, THEIRS = "ours", "Apache Kafka"
 # Baselines, which take part in the rounds of some measurements: a server that only answers, and the commit of version 0.2.0.
 FLOOR, EARLIER = "the floor", "7c3e7dc"
+# Another baseline: the commit of release 1.0.0, which by default does not check every record.
+RELEASE = "ac382efe"
 # What a table compares: one or three brokers, three on separate hosts, or Celery's transports.
 Setup = int | str
 HOSTS, TASKS = "hosts", "tasks"
@@ -44,6 +46,16 @@ BOUNDS: dict[Setup, Bounds] = {
         "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
         "join to 100 members, s until all partitions have their new owners": ("must", 1.0, False),
         "produce 100 B, MB/s": ("must", 1.3, True),
+        "produce 100 B encoded in advance, MB/s": ("must", 1.0, True),
+        "produce 100 B encoded in advance, CPU-s per GB": ("must", 0.8, False),
+        "produce 100 B events, plain, MB/s": ("must", 1.0, True),
+        "produce 100 B events, plain, CPU-s per GB": ("must", 0.8, False),
+        "produce 100 B events, lz4, MB/s": ("must", 1.0, True),
+        "produce 100 B events, lz4, CPU-s per GB": ("must", 0.8, False),
+        "produce 100 B events, zstd, MB/s": ("must", 1.0, True),
+        "produce 100 B events, zstd, CPU-s per GB": ("must", 0.8, False),
+        "compaction, plain, CPU-s per GB": ("must", 2.0, False),
+        "compaction, lz4, CPU-s per GB": ("must", 2.0, False),
         "acknowledged p50, ms": ("must", 1.0, False),
         "acknowledged p99 to 4 processes, ms": ("must", 1.0, False),
         "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
@@ -74,6 +86,7 @@ BOUNDS: dict[Setup, Bounds] = {
         # Both sides take the client's timeout of 60 s, which it checks once a second; hence the 2 % of tolerance.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
+        "1,000 partitions created and written to, s": ("must", 1.0, False),
         "2 GB moved, s": ("must", 1.0, False),
         "acknowledged p99 while 2 GB move, ms": ("must", 1.0, False),
         "transactions of 100 records, per s": ("must", 1.5, True),
@@ -97,6 +110,7 @@ BASELINES: dict[str, dict[str, float | None]] = {
     FLOOR: {"acknowledged p50, ms": None}
     | {f"produce {size}{how}, MB/s": None for how in ("", " encoded in advance") for size in ("1 kB", "100 B")},
     EARLIER: dict.fromkeys(("acknowledged p50, ms", "produced to consumed p50, ms"), 1.0),
+    RELEASE: dict.fromkeys(("start to first acknowledged record, s", "memory idle, MB", "acknowledged p50, ms"), 1.0),
 }
 # Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
 SHAPES = {"1 controller and 3 brokers": (1, 3), "3 controllers and 4 brokers": (3, 4), "5 combined nodes": (0, 5)}
