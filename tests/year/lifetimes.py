@@ -134,8 +134,7 @@ def _of_brokers(board: EmbeddedBoard, name: str) -> Iterator[Expiring]:
     yield Expiring("a producer id", DAY, lambda: transactions(*producers), 10 * MINUTE)
     yield Expiring("a transactional id", 7 * DAY, lambda: any(name in line.split() for line in transactions("list")), HOUR)
     yield Expiring("the offset of a group without members", 7 * DAY, has_offset, 10 * MINUTE)
-    # Retention waits out message.timestamp.after.max.ms, so that it need not read the records (docs/adr/0137).
-    yield Expiring("a record of a topic with the default retention", 7 * DAY, has_record, HOUR + MINUTE)
+    yield Expiring("a record of a topic with the default retention", 7 * DAY, has_record)
 
 
 def _link(output: str) -> str:

@@ -32,6 +32,7 @@ CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.vers
 SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
 SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
 PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.check.interval.ms.
+LATE_SHARE_MAX = 0.05  # The share of retention.ms by which a segment was kept longer, to save reading it.
 Appended = tuple[Partition, AppendInfo]  # Where a batch was appended.
 
 

@@ -4,19 +4,29 @@
 fsync. `persisted_end_offset` is how far the log is fsynced. `changed` rewrites fields of a batch's header.
 """
 
+import errno
 from collections.abc import Callable
+from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS as NOW
+from tinykraft.log.log_manager import LogManager
 from tinykraft.log.partition_log import PartitionLog
+from tinykraft.storage.simulated_files import SimulatedFile
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
+from .directory import Node, create
 from .disk import Config, Disk, batch
 from .test_validation import changed
 
 COMPACTED = Config(segment_bytes=2**20, cleanup_policy="compact", file_delete_delay_ms=100)
 HOUR, WEEK = 3_600_000, 604_800_000
+CHECKING = Config(segment_bytes=2**20, retention_ms=WEEK, message_timestamp_after_max_ms=HOUR, checks_every_record=True)
+NEWEST = NOW + 5000
+HONEST = build_batch([Record(0, NOW, b"k", b"v")])
+UNDERSTATED = changed(build_batch([Record(0, NOW, b"k", b"v"), Record(1, NEWEST, b"k", b"v")]), max_timestamp=NOW)
 
 
 def write(log: PartitionLog, count: int) -> None:
@@ -121,11 +131,96 @@ def test_a_stored_header_that_understates_its_records_does_not_shorten_their_lif
     assert [retain(log, now_ms) for now_ms in (NOW, newest + retention_ms, newest + retention_ms + 1)] == [0, 0, 1]
 
 
-def test_with_a_long_retention_a_segment_is_deleted_an_hour_later_and_unread(disk: Disk) -> None:
-    log = disk.open(Config(retention_ms=WEEK, message_timestamp_after_max_ms=HOUR))
+def test_a_segment_of_unknown_origin_is_read_and_deleted_as_soon_as_it_has_expired(disk: Disk) -> None:
+    log = disk.open(CHECKING)
     store(log, NOW, claimed=NOW)
-    assert retain(log, NOW + WEEK + 1) == 0
-    assert log.apply_retention(NOW + WEEK + HOUR + 1, 1) == 1
+    assert [retain(log, NOW + WEEK), retain(log, NOW + WEEK + 1)] == [0, 1]
+
+
+def test_a_file_that_is_too_old_for_any_valid_record_is_deleted_unread(disk: Disk) -> None:
+    log = disk.open(CHECKING)
+    store(log, NOW, claimed=NOW)
+    assert [log.apply_retention(NOW + WEEK + HOUR, 1), log.apply_retention(NOW + WEEK + HOUR + 1, 1)] == [0, 1]
+
+
+def test_a_segment_that_this_leader_has_checked_is_deleted_on_time_and_unread(disk: Disk) -> None:
+    log = disk.open(CHECKING)
+    log.append_as_leader(UNDERSTATED, 0, NOW)
+    assert [log.apply_retention(NEWEST + WEEK, 2), log.apply_retention(NEWEST + WEEK + 1, 2)] == [0, 1]
+
+
+@pytest.mark.parametrize("history", ["the check is off", "restarted", "killed", "followed", "truncated and followed"])
+def test_one_unchecked_batch_between_checked_ones_keeps_its_segment(disk: Disk, history: str) -> None:
+    log = disk.open(CHECKING)
+    for _ in range(4):
+        log.append_as_leader(HONEST, 0, NOW)
+    if history == "truncated and followed":
+        log.truncate_to(1)
+    if history.endswith("followed"):
+        store(log, NOW, NEWEST, claimed=NOW)
+    else:
+        log.configure(replace(CHECKING, checks_every_record=False))
+        log.append_as_leader(UNDERSTATED, 0, NOW)
+    if history in ("restarted", "killed"):
+        is_clean = history == "restarted"
+        log.close(clean=is_clean)
+        log = disk.open(CHECKING, clean=is_clean)
+    log.append_as_leader(HONEST, 1, NOW)
+    assert [segment.max_timestamp for segment in log.segments] == [NOW]
+    assert [retain(log, NEWEST + WEEK), retain(log, NEWEST + WEEK + 1)] == [0, 1]
+
+
+def uncached_and_expired(node: Node, logs: LogManager) -> PartitionLog:
+    """Return a follower's log of three expired segments, each of four batches that fill several read windows."""
+    log = create(logs)
+    log.configure(replace(CHECKING, segment_bytes=3 * 2**20))
+    for offset in range(12):
+        log.append_as_follower(changed(batch(value=bytes(700_000), timestamp=5, leader_epoch=0), base_offset=offset))
+    log.flush_soon(lambda error: None)
+    node.settle()
+    node.storage.drop_caches()
+    return log
+
+
+def test_one_check_deletes_all_expired_segments_without_blocking_on_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node()
+    logs = node.start()
+    log = uncached_and_expired(node, logs)
+    monkeypatch.setattr(SimulatedFile, "pread", cached_only(SimulatedFile.pread))
+    logs.apply_retention(lambda key: 12)
+    assert log.log_start_offset == 0
+    node.settle()
+    assert log.log_start_offset == 12
+
+
+def cached_only(pread: Callable[[SimulatedFile, int, int], bytes]) -> Callable[[SimulatedFile, int, int], bytes]:
+    def checked(file: SimulatedFile, length: int, position: int) -> bytes:
+        assert file.cached_bytes(length, position) == length, "the event loop waits for the disk"
+        return pread(file, length, position)
+
+    return checked
+
+
+def test_a_scan_that_waits_delays_no_other_deletion_and_outlives_its_segment() -> None:
+    node = Node()
+    logs = node.start()
+    log = uncached_and_expired(node, logs)
+    logs.apply_retention(lambda key: 12)
+    log.configure(replace(log.config, retention_bytes=log.size_bytes // 2))
+    logs.apply_retention(lambda key: 12)
+    assert log.log_start_offset == 4
+    node.settle()
+    assert (log.log_start_offset, node.failures) == (12, [])
+
+
+def test_a_scan_reads_by_itself_if_the_worker_gets_no_file_descriptor(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node()
+    logs = node.start()
+    log = uncached_and_expired(node, logs)
+    monkeypatch.setattr(node.storage, "read_soon", Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
+    logs.apply_retention(lambda key: 12)
+    node.settle()
+    assert (log.log_start_offset, node.failures) == (12, [])
 
 
 def test_records_that_arrive_expired_are_deleted_at_once_but_never_unread(disk: Disk) -> None:

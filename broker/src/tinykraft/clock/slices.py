@@ -5,7 +5,7 @@ round-robin, one step at a time. In the simulation no time passes within a turn,
 """
 
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any, TypeVar
 
 from tinykraft.clock.port import Clock
@@ -16,6 +16,9 @@ STEPS_PER_TURN = 20
 FREED_PER_STEP = 500  # How many small objects one step frees.
 T = TypeVar("T")
 Steps = Generator[None, None, T]  # A job that returns a result.
+# A step yields this to wait for the disk: a function that starts the I/O and takes the callback that resumes the job.
+Wait = Callable[[Callable[[], None]], None]
+DiskSteps = Generator[Wait | None, None, None]
 
 
 def finish(steps: Steps[T]) -> T:
@@ -52,6 +55,18 @@ class Slices:
         """Schedule a job. Its first step runs at once if this turn has time left, since most jobs have only one step."""
         if not self.take_step() or next(work, work) is None:  # A step yields None; a finished job returns the default.
             self._work.append(work)
+
+    def add_disk_steps(self, work: DiskSteps) -> None:
+        """Schedule a job that may wait for the disk. It takes no steps while it waits."""
+
+        def until_it_waits() -> Iterator[None]:
+            for wait in work:
+                if wait is not None:
+                    wait(lambda: self.add_disk_steps(work))
+                    return
+                yield
+
+        self.add(until_it_waits())
 
     def take_step(self) -> bool:
         """Return whether this turn has time for another step, which the caller must then run at once."""

@@ -13,13 +13,14 @@ Kafka's ``LogCleanerManager.cleanableOffsets`` and ``Cleaner.cleanSegments``.
 
 import contextlib
 from collections import deque
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer, CorruptBatch, check_crc, iter_batches, peek_size, read_header
 
+from tinykraft.clock.slices import DiskSteps
 from tinykraft.log.compaction import AbortedLookup, Compaction, NewestOffsets
 from tinykraft.log.decoding import RECORDS_PER_STEP
 from tinykraft.log.file_names import CLEANED
@@ -36,9 +37,6 @@ WINDOW_BYTES = 1 << 20  # How much of a segment is read at a time, unless a batc
 SEGMENTS_AT_ONCE = 20
 # For sizing a step, a batch costs as much as this many records; and how many batches one system call writes.
 RECORDS_PER_BATCH, BATCHES_PER_WRITE = 3, 256
-# A step yields this to wait for the disk: a function that starts the I/O and takes the callback that resumes the round.
-Wait = Callable[[Callable[[], None]], None]
-DiskSteps = Generator[Wait | None, None, None]
 
 
 class DirtyPart(NamedTuple):

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import BatchHeader, Buffer
 
+from tinykraft.clock.slices import DiskSteps
 from tinykraft.log.disk_reserve import DiskReserve
 from tinykraft.log.durability import Durability
 from tinykraft.log.failure import LogDirFailure, is_of_directory
@@ -125,6 +126,7 @@ class LocalLog:
         self._segments_removed = 0
         self._deleted: set[Segment] = set()  # Segments that await their deletion; responses may have their files open.
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
+        self._retention.own_start_offset = self.log_end_offset
 
     def configure(self, config: LogConfig) -> None:
         self.config = config
@@ -413,11 +415,11 @@ class LocalLog:
             self._start_awaits_fsync = True
             self.flush_soon(durable)
 
-    def scan_expired(self, now_ms: int, *, most: int = sys.maxsize) -> Iterator[None]:
+    def scan_expired(self, now_ms: int, *, most: int = sys.maxsize) -> DiskSteps:
         """Read the timestamps that `apply_retention` needs to delete up to `most` segments by time, in steps."""
         try:
-            for _ in self._retention.scan_expired(self.config, now_ms, most) if deletes(self.config) else ():
-                yield
+            for step in self._retention.scan_expired(self.config, now_ms, most) if deletes(self.config) else ():
+                yield step
                 if self.durability.closed:
                     return
         except OSError as error:

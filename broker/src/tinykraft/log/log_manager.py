@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
 from tinykraft.clock.port import Clock, Timer
-from tinykraft.clock.slices import Slices
+from tinykraft.clock.slices import DiskSteps, Slices, Wait
 from tinykraft.log.cached_reads import CachedReads
 from tinykraft.log.checkpoints import CheckpointWriter, Offsets, encode_offsets, read_offsets
 from tinykraft.log.disk_reserve import MAX_BYTES, DiskReserve
@@ -495,21 +495,27 @@ class LogManager:
     ) -> None:
         """Delete expired segments, in time slices. `on_dropped` is called with each partition whose log start has moved."""
 
-        def drop(key: Key, partition_log: PartitionLog, now_ms: int) -> int:
-            return partition_log.apply_retention(now_ms, high_watermark_of(key), most=SEGMENTS_PER_STEP)
+        def is_retained(key: Key, partition_log: PartitionLog) -> bool:
+            return key[0] != METADATA_TOPIC and self.logs.get(key) is partition_log
 
-        def apply(key: Key, partition_log: PartitionLog) -> Iterator[None]:
-            while key[0] != METADATA_TOPIC and self.logs.get(key) is partition_log:
-                now_ms = self._clock.wall_ms()
-                # Delete what needs no reading first, since a full disk may be waiting for it.
-                if not drop(key, partition_log, now_ms):
-                    yield from partition_log.scan_expired(now_ms, most=SEGMENTS_PER_STEP)
-                    if self.logs.get(key) is not partition_log or not drop(key, partition_log, now_ms):
-                        return
+        def drop_unread(key: Key, partition_log: PartitionLog) -> Iterator[None]:
+            while is_retained(key, partition_log):
+                if not partition_log.apply_retention(self._clock.wall_ms(), high_watermark_of(key), most=SEGMENTS_PER_STEP):
+                    return
                 on_dropped(key)
                 yield
 
-        self._in_each_log("retention", apply)
+        def scan_and_drop(key: Key, partition_log: PartitionLog) -> DiskSteps:
+            # The first segment changes when this deletes it, but also when the other task or a follower's leader does.
+            scanned = None
+            while is_retained(key, partition_log) and partition_log.segments[0] is not scanned:
+                scanned = partition_log.segments[0]
+                yield from partition_log.scan_expired(self._clock.wall_ms(), most=1)
+                yield from drop_unread(key, partition_log)
+
+        # These are two tasks, so that a long scan never delays what needs no reading. A full disk may be waiting for that.
+        self._in_each_log("retention", drop_unread)
+        self._in_each_log("retention scan", scan_and_drop)
 
     def expire_producers(self, expiration_ms: int) -> None:
         """Forget the producers that have not written for `expiration_ms`, in time slices."""
@@ -523,20 +529,20 @@ class LogManager:
 
         self._in_each_log("producer expiry", expire)
 
-    def _in_each_log(self, task: str, work: Callable[[Key, PartitionLog], Iterator[None]]) -> None:
+    def _in_each_log(self, task: str, work: Callable[[Key, PartitionLog], Iterator[Wait | None]]) -> None:
         """Run a periodic task on each open log, in time slices. Do nothing if the task's previous run has not ended."""
 
-        def run() -> Iterator[None]:
+        def run() -> DiskSteps:
             for number, (key, partition_log) in enumerate(list(self.logs.items()), start=1):
                 if self.logs.get(key) is partition_log:
                     yield from work(key, partition_log)
                 if number % LOGS_PER_STEP == 0:
-                    yield
+                    yield None
             self._running.remove(task)
 
         if task not in self._running:
             self._running.add(task)
-            self._slices.add(run())
+            self._slices.add_disk_steps(run())
 
     def _delete_later(self, delay_ms: int, delete: Callable[[], None]) -> None:
         def run() -> None:

@@ -140,6 +140,7 @@ class PartitionLog(LocalLog):
             headers.append(header)
             buffers.append(batch)
         self._append(headers, buffers)
+        self._retention.own_start_offset = self.log_end_offset  # Their leader may have stored these batches unchecked.
         for number, header in enumerate(headers):
             if header.producer_id >= 0:
                 self._note_producer(header, (buffers[number],))

@@ -3,27 +3,29 @@
 Only whole segments are deleted, and `local_log` does the deleting. This corresponds to Kafka's
 ``UnifiedLog.deleteOldSegments`` and ``maybeIncrementLogStartOffset``.
 
-A stored batch's header may understate its max timestamp, so a segment that has expired by its headers needs a second proof
-(docs/adr/0137). No valid record is newer than the file's modification time plus message.timestamp.after.max.ms. If the segment
-expires by that bound soon, retention waits for it. Otherwise `scan_expired` reads the timestamps of its records.
+The header of a batch that was stored unchecked may understate its max timestamp, and nothing on disk says which batches those
+are. So a segment that has expired by its headers needs one of three further proofs (docs/adr/0137):
+- this process has checked all of its batches itself, as the leader;
+- its file is old enough: no valid record is newer than the modification time plus message.timestamp.after.max.ms; or
+- `scan_expired` has read the timestamps of its records.
 """
 
 import contextlib
-from collections.abc import Iterator, Sequence
+import sys
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from tinykraft_wire.protocol.errors import KafkaError
-from tinykraft_wire.record.batch import NO_TIMESTAMP
+from tinykraft_wire.record.batch import NO_TIMESTAMP, BatchHeader
 
-from tinykraft.clock.slices import Steps
+from tinykraft.clock.slices import DiskSteps, Steps
 from tinykraft.log.decoding import decompressed
 from tinykraft.log.log_config import LogConfig
+from tinykraft.log.open_files import LogFile
 from tinykraft.log.record_scan import SCANNED_PER_STEP, scan_records
-from tinykraft.log.scan import BATCHES_PER_STEP, BYTES_PER_STEP, scan_batches
+from tinykraft.log.scan import BATCH_WINDOW_BYTES, BATCHES_PER_STEP, BYTES_PER_STEP, scan_batches
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import ReadError
-
-LATE_SHARE_MAX = 0.05  # To save reading a segment, it may be kept longer by this share of retention.ms.
 
 
 @dataclass
@@ -37,6 +39,8 @@ class _Scan:
 class Retention:
     def __init__(self, segments: Sequence[Segment]) -> None:
         self._segments = segments
+        # All batches from this offset on were appended by this process as the leader. Its log keeps this up to date.
+        self.own_start_offset = sys.maxsize
         self._scans: dict[Segment, _Scan] = {}
         self._work = 0.0  # How much was scanned since a scan last yielded, in steps.
 
@@ -62,12 +66,20 @@ class Retention:
         return too_old or 0 <= config.retention_bytes <= sum(segment.size for segment in self._segments[1:])
 
     def _has_expired(self, segment: Segment, config: LogConfig, now_ms: int) -> bool:
-        if _wait_ms(segment, config, now_ms) < 0:
+        if not self._needs_scan(segment, config, now_ms):
             return True
         scan = self._scans.get(segment)
         return scan is not None and scan.position == segment.size and now_ms - scan.newest > config.retention_ms
 
-    def scan_expired(self, config: LogConfig, now_ms: int, most: int) -> Iterator[None]:
+    def _needs_scan(self, segment: Segment, config: LogConfig, now_ms: int) -> bool:
+        """Return whether a segment that has expired by its headers could still hold a record that has not."""
+        # The setting cannot change while the broker runs.
+        if config.checks_every_record and segment.base_offset >= self.own_start_offset:
+            return False
+        newest_possible = segment.modified_ms() + config.message_timestamp_after_max_ms
+        return now_ms - newest_possible <= config.retention_ms
+
+    def scan_expired(self, config: LogConfig, now_ms: int, most: int) -> DiskSteps:
         """Read those of the first `most` segments that `first_is_due` cannot judge otherwise. Raises OSError.
 
         The log may change between the steps, but the caller must stop if it is closed.
@@ -77,32 +89,49 @@ class Retention:
         for segment in first:
             if not _seems_expired(segment, config, now_ms):
                 return
-            if _wait_ms(segment, config, now_ms) > config.retention_ms * LATE_SHARE_MAX:
-                for _ in self._scan(segment, scans[segment]):
-                    yield
+            if self._needs_scan(segment, config, now_ms):
+                for step in self._scan(segment, scans[segment]):
+                    yield step
                     if self._scans is not scans or self._segments[: len(first)] != first:
                         return
             if not self._has_expired(segment, config, now_ms):
                 return
 
-    def _scan(self, segment: Segment, scan: _Scan) -> Steps[None]:
+    def _scan(self, segment: Segment, scan: _Scan) -> DiskSteps:
         """Continue a scan to the segment's end. What cannot be read counts as written when the file was last modified."""
-        while scan.position < (end := segment.size):
+        while scan.position < segment.size:  # The active segment may grow between the steps.
+            end = segment.size
             with contextlib.suppress(ReadError):
-                for position, header, batch in scan_batches(segment.log, scan.position, end):
-                    try:
-                        records = yield from decompressed(batch, header)
-                        for scanned in scan_records(records, header):
-                            scan.newest = max(scan.newest, *scanned.timestamps)
-                            yield from self._pace(1 if scanned.first else len(scanned.timestamps) / SCANNED_PER_STEP)
-                    except KafkaError:
-                        scan.newest, work = max(scan.newest, segment.modified_ms()), 1.0
-                    else:
-                        work = 1 / BATCHES_PER_STEP + len(records) / BYTES_PER_STEP
-                    scan.position = position + header.size
-                    yield from self._pace(work)
+                yield from self._scan_up_to(end, segment, scan)
             if scan.position < end:
-                scan.position, scan.newest = end, max(scan.newest, segment.modified_ms())
+                scan.newest = max(scan.newest, segment.modified_ms())
+                scan.position = end
+
+    def _scan_up_to(self, end: int, segment: Segment, scan: _Scan) -> DiskSteps:
+        yield from _load_window(segment.log, scan.position)
+        loaded_end = scan.position + BATCH_WINDOW_BYTES
+        for position, header, batch in scan_batches(segment.log, scan.position, end):
+            try:
+                newest = yield from self._newest_timestamp(header, batch)
+            except KafkaError:
+                newest = segment.modified_ms()
+                yield None
+            scan.newest = max(scan.newest, newest)
+            scan.position = position + header.size
+            # For the next batch, `scan_batches` may read a whole window.
+            while loaded_end < min(scan.position + BATCH_WINDOW_BYTES, end):
+                yield from _load_window(segment.log, loaded_end)
+                loaded_end += BATCH_WINDOW_BYTES
+
+    def _newest_timestamp(self, header: BatchHeader, batch: memoryview) -> Steps[int]:
+        """Return the largest timestamp of a batch's records. Raises KafkaError if they are malformed."""
+        records = yield from decompressed(batch, header)
+        newest = NO_TIMESTAMP
+        for scanned in scan_records(records, header):
+            newest = max(newest, *scanned.timestamps)
+            yield from self._pace(1 if scanned.first else len(scanned.timestamps) / SCANNED_PER_STEP)
+        yield from self._pace(1 / BATCHES_PER_STEP + len(records) / BYTES_PER_STEP)
+        return newest
 
     def _pace(self, work: float) -> Steps[None]:
         self._work += work
@@ -115,6 +144,16 @@ def _seems_expired(segment: Segment, config: LogConfig, now_ms: int) -> bool:
     return config.retention_ms >= 0 and segment.size > 0 and now_ms - segment.largest_timestamp() > config.retention_ms
 
 
-def _wait_ms(segment: Segment, config: LogConfig, now_ms: int) -> int:
-    """Return how long it takes until any valid record that the segment could hold has expired."""
-    return segment.modified_ms() + config.message_timestamp_after_max_ms + config.retention_ms - now_ms
+def _load_window(file: LogFile, position: int) -> DiskSteps:
+    """Have a worker thread load a window of the file into the page cache, so that the event loop does not wait for the disk."""
+    length = min(BATCH_WINDOW_BYTES, file.size - position)
+
+    def load(resume: Callable[[], None]) -> None:
+        # If this fails, the scan reads on the event loop, and handles any error there.
+        try:
+            file.storage.read_soon(file.get(), length, position, lambda error: resume())
+        except OSError:
+            resume()
+
+    if file.get().cached_bytes(length, position) < length:
+        yield load
