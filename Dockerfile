@@ -15,12 +15,28 @@ COPY LICENSE constraints.txt ./
 # pdm-backend builds the members; pinned as all else.
 RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt pdm-backend
 
+# The official base image has Python's headers. One with Debian's own Python needs a package for them.
+FROM runtime AS compiler
+RUN headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))') && packages='gcc libc6-dev' && \
+    if [ ! -f "$headers/Python.h" ]; then packages="$packages libpython3-dev"; fi && \
+    apt-get update -qq && apt-get install -y -qq --no-install-recommends $packages >/dev/null
+
+# The broker's loop over records is compiled once for all images, and again only when its files or a pin change (ADR 0163).
+FROM compiler AS record-loop
+COPY --from=base /opt/venv /opt/venv
+COPY constraints.txt ./
+RUN pip install --quiet --no-compile -c constraints.txt cython
+COPY libs/wire/compile_walk.py libs/wire/
+COPY broker/src/tinykraft/log/record_walk.py broker/src/tinykraft/log/record_walk.pxd broker/src/tinykraft/log/
+RUN TINYKRAFT_COMPILED=1 python3 libs/wire/compile_walk.py --into "/compiled$(echo /opt/venv/lib/python3*/site-packages)"
+
 FROM base AS broker-build
-COPY pdm_build.py ./
 COPY libs/wire libs/wire
 COPY broker broker
 RUN pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
     pip uninstall --quiet --yes pdm-backend pip
+COPY --from=record-loop /compiled/opt/venv /opt/venv
+RUN python3 -c 'from tinykraft.log.walk_loader import FORM, IS_COMPILED; assert IS_COMPILED, FORM'
 
 # Only docker-compose.yml runs these.
 FROM runtime AS scripts
@@ -87,6 +103,8 @@ COPY --from=wheel /wheel /wheel
 # A new volume takes over whom these directories belong to.
 RUN pip install --quiet --no-index --no-deps /wheel/*.whl && \
     install -d -o board /keys/public /keys/private /data /data/ledger /drill-key /brokers/broker-1 /brokers/broker-4
+COPY --from=record-loop /compiled/opt/venv /opt/venv
+RUN python3 -c 'from tinykraft.log.walk_loader import FORM, IS_COMPILED; assert IS_COMPILED, FORM'
 COPY --from=scripts /opt/board /opt/board
 
 # An override file may give the container `topics` and the brokers one image, so this one can also be a broker and run its tools.

@@ -58,6 +58,7 @@ case "$1 ${{2:-}}" in
         wheels=$2
         shift 2
         for member; do : >"$wheels/${{member##*/}}.whl"; done ;;
+    *compile_walk.py*) echo compile >>"$CALLS" ;;
     "-m board_cli") printf 'runs %s data %s\\n' "$*" "$BOARD_DATA" ;;
     "-c import pip") exit 0 ;;
     -c*fcntl*) [ -n "${{FAKE_ALL:-}}" ] || exec '{sys.executable}' $safe -c "${{LOCKS:-}}$2" "$3" ;;
@@ -257,6 +258,24 @@ def test_service_without_requirements_is_put_on_the_path_without_a_reinstall(che
     assert checkout.run("status")[0] == 0
     assert (checkout.calls(), listing.read_text().strip()) == (["pip", "pip"], "")
     assert "word-count.whl" in checkout.calls_path.read_text()
+
+
+@pytest.mark.full
+def test_record_loop_is_compiled_once_and_after_an_edit_without_a_reinstall(checkout: Checkout) -> None:
+    source = checkout.root / "broker/src/tinykraft/log/record_walk.py"
+    source.parent.mkdir(parents=True)
+    source.write_text("# first")
+    checkout.run("status")
+    assert checkout.calls().count("compile") == 1
+    checkout.run("broker")
+    assert checkout.calls() == []
+
+    source.write_text("# edited")
+    checkout.run("down")
+    checkout.run("up", TINYKRAFT_COMPILED="0")
+    assert checkout.calls() == []
+    checkout.run("broker")
+    assert checkout.calls() == ["compile"]
 
 
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:

@@ -150,9 +150,9 @@ def main() -> None:
     target = arguments.into / file_name(source)
     if target.is_file() and not arguments.force:
         return
-    if compile_into(arguments.into, source):
-        for outdated in set(arguments.into.glob(f"{NAME_PREFIX}*")) - {target}:
-            outdated.unlink(missing_ok=True)
+    for outdated in set(arguments.into.glob(f"{NAME_PREFIX}*")) - {target}:
+        outdated.unlink(missing_ok=True)
+    compile_into(arguments.into, source)
 
 
 if __name__ == "__main__":

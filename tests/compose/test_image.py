@@ -52,9 +52,15 @@ def test_testcontainers_python_starts_it_in_zookeeper_mode() -> None:
 def test_testcontainers_python_starts_it_in_kraft_mode() -> None:
     with LocalKafkaContainer().with_kraft() as container:
         assert round_trip(container, {}) == container.cluster_id
+        assert b"the record loop is compiled" in b"".join(container.get_logs())
         admin = AdminClient({"bootstrap.servers": container.get_bootstrap_server()})
         (settings,) = admin.describe_configs([ConfigResource("broker", "1")]).values()
         assert settings.result(TIMEOUT_SECONDS)["log.record.validation.enable"].value == "true"
+
+
+def test_image_has_no_compiler() -> None:
+    search = "command -v cc gcc cython; echo searched"
+    assert docker("run", "--rm", "--entrypoint", "bash", IMAGE, "-c", search).strip() == "searched"
 
 
 def test_a_start_script_can_add_a_scram_user() -> None:

@@ -4,13 +4,15 @@ The wheel `tinykraft` is our Kafka broker, with a pytest plugin that provides `k
 private copy of our protocol library `tinykraft-wire`, which is also a wheel of its own (a "member" of this repository).
 """
 
+import shutil
+import subprocess
 import sys
 from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
 from tinykraft import __version__
-from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run
+from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run, skip_without_compiler
 
 # A user's project. Our broker's source directory is also called `broker`, and that name must not clash.
 PROJECT = {
@@ -112,3 +114,40 @@ def test_users_service_with_a_link_to_the_roots_setup_py_still_builds(tmp_path: 
         assert b"Requires-Dist: crc32c" in wheel.read("mine-1.dist-info/METADATA")
     with ZipFile(tmp_path / "mine-1-0.editable-py3-none-any.whl") as wheel:
         assert wheel.read("mine_bundle.pth").decode() == f"{checkout.resolve()}/libs/wire/src\n"
+
+
+@pytest.fixture
+def partial_copy(tmp_path: Path) -> Path:
+    """Only the directories that the broker needs, as a Dockerfile would copy them."""
+    copy = tmp_path / "partial copy"
+    for member in ("broker", "libs/wire"):
+        shutil.copytree(ROOT / member, copy / member, ignore=shutil.ignore_patterns("tests", "examples", "__pycache__"))
+    return copy
+
+
+def build_broker(copy: Path, kind: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    """Build the "wheel" or the "editable" wheel into the directory `copy`."""
+    return run(copy / "broker", sys.executable, "-c", f"import pdm.backend; pdm.backend.build_{kind}('..')", **variables)
+
+
+def test_partial_copy_without_a_compiler_builds_the_whole_pure_wheel(partial_copy: Path, wheels: dict[str, Path]) -> None:
+    build_broker(partial_copy, "wheel", TINYKRAFT_COMPILED="", CC="", PATH="/nowhere")
+    with ZipFile(partial_copy / f"tinykraft-{__version__}-py3-none-any.whl") as built, ZipFile(wheels["tinykraft"]) as whole:
+        assert built.namelist() == whole.namelist()
+
+
+@pytest.mark.parametrize("missing", ["libs/wire", "libs/wire/src", "broker/src"])
+def test_build_names_the_directory_that_it_lacks(partial_copy: Path, missing: str) -> None:
+    shutil.rmtree(partial_copy / missing)
+    last_line = build_broker(partial_copy, "wheel").stderr.splitlines()[-1]
+    assert missing in last_line and "copy it too" in last_line
+    assert not list(partial_copy.glob("*.whl"))
+
+
+@pytest.mark.parametrize("kind", ["wheel", pytest.param("editable", marks=pytest.mark.soak)])
+def test_wheel_has_the_compiled_loop_and_platform_tags(partial_copy: Path, kind: str, tmp_path: Path) -> None:
+    skip_without_compiler()
+    assert build_broker(partial_copy, kind, TINYKRAFT_COMPILED="", CFLAGS="-O0").stderr == ""
+    (wheel,) = partial_copy.glob(f"tinykraft-*-cp3{sys.version_info.minor}-*.whl")
+    program = "from tinykraft.log.walk_loader import load_compiled; print(load_compiled().__file__)"
+    assert "/tinykraft_bundle/_tinykraft_record_walk_" in must(tmp_path, install(tmp_path, wheel), "-c", program)

@@ -1,6 +1,7 @@
 """Builds our wheels and installs them into fresh virtual environments, to test the packages as users get them."""
 
 import os
+import runpy
 import shutil
 import subprocess
 import sys
@@ -8,6 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
+PURE = {"TINYKRAFT_COMPILED": "0"}
 AS_ON_WINDOWS = ("-c", "core.symlinks=false", "-c", "core.autocrlf=true")
 SOURCES = (
     *("broker", "cli", "libs", "playground", "services", "simulation"),
@@ -28,9 +30,9 @@ def foreign_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith(ours)}
 
 
-def must(directory: Path, *command: str | Path) -> str:
+def must(directory: Path, *command: str | Path, **more: str) -> str:
     """Like `run`, but assert success and return the output."""
-    done = run(directory, *command)
+    done = run(directory, *command, **more)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr
 
@@ -57,10 +59,13 @@ def copy_sources(directory: Path) -> Path:
 
 
 def build(directory: Path, *members: str) -> list[Path]:
-    """Build source distributions from a temporary checkout, then wheels from those, and return the wheels."""
+    """Build source distributions from a temporary checkout, then wheels from those, and return the wheels.
+
+    The wheels are pure, which saves the seconds of a compilation.
+    """
     checkout = copy_sources(directory)
     for member in members:
-        output = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member)
+        output = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member, **PURE)
         # The output lists every file, and one template has that word in its name.
         assert "warning" not in output.replace("_warnings.html", "").lower(), output
     shutil.rmtree(checkout)
@@ -78,7 +83,7 @@ def install(directory: Path, *packages: str | Path) -> Path:
     """The interpreter of a new environment that has these packages. Python compiles only the modules that are used."""
     must(directory, sys.executable, "-m", "venv", "--without-pip", "venv")
     python = directory / "venv/bin/python"
-    must(directory, *pip(python), "install", "-q", "--no-compile", "-c", ROOT / "constraints.txt", *packages)
+    must(directory, *pip(python), "install", "-q", "--no-compile", "-c", ROOT / "constraints.txt", *packages, **PURE)
     return python
 
 
@@ -87,3 +92,14 @@ def install_into(target: Path, *packages: str) -> Path:
     options = ("-q", "--no-compile", "--only-binary=:all:", "-c", ROOT / "constraints.txt", "--target", target)
     must(target.parent, sys.executable, "-m", "pip", "install", *options, *packages)
     return target
+
+
+def skip_without_compiler() -> None:
+    """Skip the test on a machine that cannot compile the broker's record loop."""
+    import pytest  # The benchmarks use this module without pytest.
+
+    script = runpy.run_path(str(ROOT / "libs/wire/compile_walk.py"))
+    try:
+        script["compiler_command"]()
+    except script["CompileError"] as error:
+        pytest.skip(str(error))

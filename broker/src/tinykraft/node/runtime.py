@@ -18,6 +18,7 @@ from typing import Any
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import BrokerConfig
+from tinykraft.log import walk_loader
 from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
@@ -164,6 +165,7 @@ def run(
     gc.callbacks.append(freezer)  # It keeps the pauses of the garbage collector short (`node.garbage`).
     # Raise the limit before the world is created, where logs and connections each take their share of it.
     log.info("this process can open %d files", raise_descriptor_limit())
+    log.info("the record loop is %s", walk_loader.FORM)
     # After a failure, this timer kills the process if closing the loop hangs, as when the loop waits for a blocked thread.
     kill_timer = threading.Timer(END_TIMEOUT_S, os._exit, (1,))
     kill_timer.daemon = True

@@ -15,7 +15,7 @@ NAMES = frozenset(
         # Where the shared libraries of this Python are, when it was built or installed outside of the system's places.
         *("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "DYLD_FALLBACK_LIBRARY_PATH", "NIX_LD", "NIX_LD_LIBRARY_PATH"),
         # Documented settings of the services and the brokers.
-        *("LOG_LEVEL", "TINYKRAFT_LOG_LEVEL", "BROKER_LOG_LEVEL"),
+        *("LOG_LEVEL", "TINYKRAFT_LOG_LEVEL", "BROKER_LOG_LEVEL", "TINYKRAFT_COMPILED"),
     }
 )
 PREFIXES = ("BOARD_", "LC_", "OTEL_")
