@@ -35,7 +35,8 @@ def tinykraft() -> str:
     found = shutil.which("tinykraft", path=os.pathsep.join(places))
     if found is None:
         raise CliError(
-            f"the program tinykraft is not in {places[-1]}; install the board again, with pip install --force-reinstall"
+            f"the program tinykraft is not in {places[-1]}; "
+            "install the board again, with pip install --force-reinstall CHECKOUT_OR_WHEEL"
         )
     return found
 

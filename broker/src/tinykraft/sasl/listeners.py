@@ -202,7 +202,7 @@ def _signed_bearer_factory(value: Callable[[str], Any], listener: str, clock: Cl
 
         keys = KeySet(value(JWKS_URL), value("sasl.oauthbearer.jwks.endpoint.refresh.ms"), clock)
     except ImportError:
-        raise ConfigError("OAUTHBEARER needs PyJWT and cryptography: install tinykraft[oauth]") from None
+        raise ConfigError("OAUTHBEARER needs PyJWT and cryptography: pip install PyJWT cryptography") from None
     except (OSError, ValueError) as error:
         raise ConfigError(f"{JWKS_URL}={value(JWKS_URL)} cannot be used: {error}") from None
     expected = Expectations(

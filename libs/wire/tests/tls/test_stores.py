@@ -94,7 +94,7 @@ def test_pkcs12_is_detected_by_content_and_needs_its_password_and_cryptography(
     assert "ssl.keystore.password is wrong" in refusal(settings | {"ssl.keystore.password": "s3cret"})
     assert "ssl.truststore.password is not set" in refusal(settings | {"ssl.truststore.password": ""})
     monkeypatch.setitem(sys.modules, "cryptography.hazmat.primitives", None)
-    assert "pip install 'tinykraft[tls]'" in refusal(settings)
+    assert "pip install cryptography" in refusal(settings)
 
 
 @pytest.mark.parametrize("name", [KEY_STORE, TRUST_STORE])

@@ -1,6 +1,6 @@
 """A small certificate authority that issues TLS certificates for Kafka brokers and clients as PEM files.
 
-Keys use the curve P-256, which every client accepts and which is generated in under a millisecond. Needs `tinykraft[tls]`.
+Keys use the curve P-256, which every client accepts and which is generated in under a millisecond. Needs `cryptography`.
 """
 
 import base64
@@ -21,7 +21,7 @@ try:
     from cryptography.hazmat.primitives.serialization import pkcs12
     from cryptography.x509.oid import ExtendedKeyUsageOID
 except ImportError as error:
-    raise ImportError("certificates are made with the library cryptography: pip install 'tinykraft[tls]'") from error
+    raise ImportError("certificates are made with the library cryptography: pip install cryptography") from error
 
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 VALID_DAYS = 365

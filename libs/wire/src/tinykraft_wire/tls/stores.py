@@ -119,7 +119,7 @@ def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) 
         from cryptography.hazmat.primitives.serialization import pkcs12  # noqa: PLC0415
     except ImportError:
         raise TlsConfigError(
-            f"{source} is in PKCS12, which needs the library cryptography: pip install 'tinykraft[tls]'; "
+            f"{source} is in PKCS12, which needs the library cryptography: pip install cryptography; "
             "or convert it to PEM with `openssl pkcs12 -nodes -in FILE`"
         ) from None
     try:
