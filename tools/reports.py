@@ -20,6 +20,11 @@ class Outcome:
     # The seconds of each test, with those of the fixtures that it was the first to use.
     times: dict[str, float] = field(default_factory=dict)
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no test was selected, and nothing went wrong."""
+        return not self.times and not self.failures
+
 
 def read(suite: Suite, report: Path) -> Outcome:
     """Parse a suite's JUnit file. The outcome is empty if pytest ended before writing it."""
@@ -38,7 +43,7 @@ def read(suite: Suite, report: Path) -> Outcome:
 
 
 def line(suite: Suite, outcome: Outcome) -> str:
-    if not outcome.times and not outcome.failures:
+    if outcome.is_empty:
         return f"{suite.name:20} no test was selected"
     return f"{suite.name:20} {outcome.passed:6} passed {len(outcome.failures):4} failed {outcome.seconds:7.1f} s"
 

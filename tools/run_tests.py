@@ -24,6 +24,7 @@ from pathlib import Path
 
 import reports
 from board_cli.services import ROOT
+from isolation import isolated_environment
 from soak_results import GitError, Result, SoakResults
 from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
@@ -50,9 +51,6 @@ PROGRESS_SECONDS = 20
 LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
-# Prefixes of environment variables that are removed because they would change the tests. OURS is the exception.
-FOREIGN = ("ALLOWED_HOSTS", "BROKER_LOG_LEVEL", "CLUSTER_ID", "DJANGO_", "KAFKA_", "LOG_LEVEL", "PYTEST_")
-OURS = "KAFKA_PEER_LIBS"
 LOOPBACK = "localhost,127.0.0.1,::1"
 
 
@@ -134,6 +132,9 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
     """Run the suites of the plan, and call `on_end` as soon as each has ended."""
     waiting, running = sorted(plan.suites, key=lambda suite: not suite.cpu_bound), list[Run]()
     outcomes: list[reports.Outcome] = []
+    if plan.tier == QUICK:
+        # The other suites may import packages that are not installed for this tier.
+        waiting = [suite for suite in waiting if suite.has_quick_tests(ROOT)]
     progress = Progress(len(waiting))
     with contextlib.ExitStack() as stack:
         while waiting or running:
@@ -146,7 +147,8 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
                 on_end(run.suite, outcomes[-1])
                 if outcomes[-1].failures and not plan.live:
                     progress.say(f"\n== {run.suite.name} ==\n{run.output.read_text('utf-8', 'replace')}")
-                progress.say(reports.line(run.suite, outcomes[-1]))
+                if not outcomes[-1].is_empty:
+                    progress.say(reports.line(run.suite, outcomes[-1]))
             if not plan.live:
                 progress.show(len(outcomes), running)
             time.sleep(POLL_SECONDS)
@@ -238,8 +240,8 @@ def outcome_of(run: Run, plan: Plan) -> reports.Outcome:
 
 
 def environment(seed: int) -> dict[str, str]:
-    """Return pytest's environment: ours without FOREIGN variables, with the seed, and with no proxy for loopback."""
-    kept = {name: value for name, value in os.environ.items() if name == OURS or not name.startswith(FOREIGN)}
+    """Return pytest's environment: ours without the user's settings, with the seed, and with no proxy for loopback."""
+    kept = isolated_environment()
     no_proxy = kept.pop("no_proxy", "") or kept.pop("NO_PROXY", "")
     no_proxy = no_proxy if no_proxy == "*" else f"{LOOPBACK},{no_proxy}".rstrip(",")
     return {**kept, "no_proxy": no_proxy, "BOARD_SEED": str(seed), "PYTHONHASHSEED": str(seed % 2**32)}

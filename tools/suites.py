@@ -4,7 +4,7 @@ A suite is one pytest process. The services are separate Django projects, so a s
 """
 
 from dataclasses import dataclass
-from pathlib import PurePath
+from pathlib import Path, PurePath
 
 from board_cli.services import SERVICES
 
@@ -52,6 +52,13 @@ class Suite:
             return any(file.is_relative_to(PurePath(self.path, place)) for place in places)
 
         return within(self.only) and not within(self.without)
+
+    def has_quick_tests(self, root: Path) -> bool:
+        """Return whether any of its tests is in the quick tier, without importing them. `root` is the repository's root."""
+        if self.tier == QUICK:
+            return True
+        files = [file for file in (root / self.path).rglob("test_*.py") if self.holds(file.relative_to(root))]
+        return any("mark.quick" in file.read_text("utf-8") for file in files)
 
 
 # The broker's tests with real processes, sockets or threads; all others are on a virtual clock.

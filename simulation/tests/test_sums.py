@@ -97,6 +97,7 @@ def test_version_digest_changes_with_source_files_but_not_with_tests_or_docs(tmp
     assert len({first.digest, second.digest, this_version(tmp_path).digest}) == 3
 
 
+@pytest.mark.full  # It needs git.
 def test_version_names_its_commit_and_marks_uncommitted_changes(tmp_path: Path) -> None:
     source = tmp_path / "broker/src/tinykraft/core.py"
     source.parent.mkdir(parents=True)

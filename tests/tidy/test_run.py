@@ -5,6 +5,7 @@ full and soak, and each includes the ones before it. The string constants below 
 """
 
 import os
+import shlex
 import types
 from pathlib import Path
 
@@ -12,12 +13,14 @@ import check
 import pytest
 import run_tests
 from board_cli.services import ROOT
+from source_tree import contents
 from suites import FULL, SUITES, Suite
 
 # The fake repository's pytest.ini. It loads our plugin `tiers`, which reads the suites from TABLE, and as few others as possible,
 # because each costs time.
 CONFIGURATION = (
-    f"[pytest]\npythonpath = . {ROOT / 'tools'}\naddopts = --disable-plugin-autoload -p tiers -p randomly -p hypothesispytest\n"
+    f"[pytest]\npythonpath = . {shlex.quote(str(ROOT / 'tools'))}\n"
+    "addopts = --disable-plugin-autoload -p tiers -p randomly -p hypothesispytest\n"
 )
 MARKERS = "markers =\n  quick\n  full\n  soak\n"
 TABLE = """
@@ -193,6 +196,17 @@ def test_invalid_arguments_are_rejected_with_a_message(
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("words", [["--quick", "good", "slow"], ["good", "mixed", "-k", "one"]], ids=" ".join)
+def test_suite_in_which_nothing_runs_has_no_line(
+    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], words: list[str]
+) -> None:
+    (runner.ROOT / "slow/conftest.py").write_text("import a_package_of_the_full_tier\n")
+    assert runner.main(words) == 0
+    lines = capsys.readouterr().out.splitlines()
+    assert [line.split()[0] for line in lines if line.startswith(("good", "mixed", "slow"))] == ["good"]
+
+
+@pytest.mark.full
 def test_run_that_selects_no_test_fails(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
     assert runner.main(["good", "-k", "nothing_is_called_so"]) == 1
     assert capsys.readouterr().out.splitlines()[-1] == "0 passed, 0 failed"
@@ -294,11 +308,7 @@ def test_two_suites_can_share_a_directory(runner: types.ModuleType, monkeypatch:
 
 def test_every_test_of_the_repository_belongs_to_one_suite_or_to_the_checks() -> None:
     """A new directory of tests must not be forgotten; within a suite, every test has a tier."""
-    files = []
-    for directory, below, names in os.walk(ROOT):
-        below[:] = [name for name in below if not name.startswith(".") and name not in ("build", "data", "dist", "node_modules")]
-        below[:] = [name for name in below if not Path(directory, name, "pyvenv.cfg").exists()]
-        files += [Path(directory, name).relative_to(ROOT) for name in names if name.startswith("test_") and name.endswith(".py")]
+    files = [path.relative_to(ROOT) for path in contents(ROOT) if path.match("test_*.py")]
     assert len(files) > 50
     checked = [word for step in check.STEPS if step.command[0] == "pytest" for word in step.command]
     assert [str(path) for path in files if sum(suite.holds(path) for suite in SUITES) + checked.count(str(path)) != 1] == []
