@@ -6,7 +6,7 @@ then runs `python -m board_cli`. One installation calls pip twice: for the build
 
 Variables steer the fake Python: PIP_FAILS makes pip fail, PIP_WAITS makes it wait until that file exists, LOCKS is code to run
 before the launcher's locking code, and FAKE_ALL keeps other calls from reaching the real Python. In place of a command, it prints
-"runs ARGUMENTS data DATA_DIRECTORY".
+"runs ARGUMENTS data DATA_DIRECTORY". FAKE_VERSION is the version that it reports.
 """
 
 import os
@@ -40,6 +40,7 @@ MEMBERS = (
 FAKE_PYTHON = f"""#!/bin/sh
 safe=
 [ "$1" != -P ] || {{ safe=-P; shift; }}
+[ "$1" != -V ] || [ -z "${{FAKE_VERSION:-}}" ] || exec echo "Python $FAKE_VERSION"
 case "$1 ${{2:-}}" in
     "-m venv")
         printf 'venv %s\\n' "$*" >>"$CALLS"
@@ -78,7 +79,8 @@ class Checkout:
             (self.root / member).mkdir(parents=True)
             (self.root / member / "pyproject.toml").write_text(f"# {member}")
         (self.root / "tests").mkdir()
-        (self.root / "tests" / "requirements.txt").write_text("pytest")
+        (self.root / "tests" / "requirements.txt").write_text("mypy")
+        (self.root / "tests" / "quick-requirements.txt").write_text("pytest")
         (self.root / "constraints.txt").write_text("pytest==1")
         shutil.copy(ROOT / "board", self.root / "board")
         self.python = directory / "fake python"
@@ -298,12 +300,43 @@ def test_test_requirements_are_installed_only_for_test_and_check(checkout: Check
     checkout.calls()
     assert checkout.run("test", "-k", "x")[1] == f"runs -m board_cli test -k x data {checkout.root}/data\n"
     assert checkout.run("check")[0] == 0
-    assert checkout.calls() == ["pip", "pip"]
-    (checkout.root / "tests" / "requirements.txt").write_text("pytest\nhypothesis")
+    assert checkout.run("test")[0] == 0
+    assert checkout.calls() == ["pip"]
+    (checkout.root / "tests" / "quick-requirements.txt").write_text("pytest\nhypothesis")
     checkout.run("status")
     assert checkout.calls() == []
     checkout.run("test")
-    assert checkout.calls() == ["pip", "pip"]
+    assert checkout.calls() == ["pip"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("words", ["test --full", "test --quick --soak", "test browser", "test -k name", "check"])
+def test_only_the_quick_tier_gets_the_short_list_of_requirements(checkout: Checkout, words: str) -> None:
+    checkout.run("test")
+    checkout.run("test", "--quick", "-x")
+    assert checkout.calls() == ["venv", "pip", "pip"]
+    assert checkout.calls_path.read_text().endswith("/tests/quick-requirements.txt\n")
+    checkout.run(*words.split())
+    assert checkout.calls_path.read_text().endswith("/tests/requirements.txt\n")
+
+
+@pytest.mark.full
+def test_tools_that_cannot_be_downloaded_leave_the_board_installed(checkout: Checkout) -> None:
+    checkout.run("up")
+    assert checkout.run("test", PIP_FAILS="1")[0] == 1
+    checkout.calls()
+    assert checkout.run("down")[0] == 0
+    assert checkout.calls() == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("version", "is_too_new"), [("3.15.1", False), ("3.16.0a1", True)])
+def test_failed_installation_says_if_python_is_newer_than_the_pins(checkout: Checkout, version: str, is_too_new: bool) -> None:
+    code, _, error = checkout.run("up", PIP_FAILS="1", FAKE_VERSION=version)
+    assert code == 1
+    assert ("Python 3.16 is newer than the pinned packages" in error) == is_too_new
+    assert ("PYTHON=python3.15 ./board" in error) == is_too_new
+    assert checkout.run("up", FAKE_VERSION=version)[0] == 0
 
 
 @pytest.mark.full
@@ -371,7 +404,7 @@ def test_missing_or_old_python_is_reported(checkout: Checkout, tmp_path: Path) -
         (programs / name).symlink_to(found)
     code, _, error = checkout.run("status", PYTHON="", PATH=str(programs))
     assert code == 1
-    assert "Python 3.11 or newer is needed and was not found as python3.14 " in error
+    assert "Python 3.11 or newer is needed and was not found as python3.15 " in error
     old = programs / "python3"
     old.write_text("#!/bin/sh\nexit 1\n")  # what an older Python says to the question for its version
     old.chmod(0o755)

@@ -8,6 +8,7 @@ import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
 from kafka.errors import OffsetOutOfRangeError, TopicAlreadyExistsError
+from prerequisites import needs_lz4
 from waiting import wait_until
 
 from .conftest import SESSION_TIMEOUT_MS, Target
@@ -24,7 +25,7 @@ def _its_own_warnings() -> Iterator[None]:
         yield
 
 
-@pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize("codec", [None, "gzip", "snappy", pytest.param("lz4", marks=needs_lz4), "zstd"])
 def test_produced_records_are_consumed_in_order(target: Target, make_topic: MakeTopic, codec: str | None) -> None:
     topic = make_topic()
     producer = KafkaProducer(bootstrap_servers=target.bootstrap_servers, compression_type=codec, acks="all")

@@ -210,7 +210,7 @@ def test_guide_gives_a_new_project_exactly_once_events_despite_crashes(shop: Sho
 def newer_python() -> str:
     """An interpreter that Django 6 runs on. `.ci/run` names one."""
     named = os.environ.get("BOARD_NEWER_PYTHON")
-    for name in [named] if named else [sys.executable, "python3.14", "python3.13", "python3.12"]:
+    for name in [named] if named else [sys.executable, "python3.15", "python3.14", "python3.13", "python3.12"]:
         is_new = "import ensurepip, sys; sys.exit(sys.version_info < (3, 12))"
         if (found := shutil.which(name)) and run(ROOT, found, "-c", is_new).returncode == 0:
             return found

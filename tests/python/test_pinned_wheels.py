@@ -9,7 +9,7 @@ import pytest
 from wheels import ROOT, install_into, run
 
 OLDEST_MACOS = "13.0"
-MACHINES = ("aarch64-apple-darwin", "x86_64-apple-darwin", "aarch64-manylinux_2_28")
+MACHINES = ("aarch64-apple-darwin", "x86_64-apple-darwin", "aarch64-manylinux_2_28", "x86_64-manylinux_2_28")
 
 # No libcst that mutmut accepts has a wheel for Intel Macs, and tools/mutants.py does not work with an older mutmut.
 COMPILED = {"x86_64-apple-darwin": ("libcst==", "mutmut==")}
@@ -20,7 +20,7 @@ def uv(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return install_into(tmp_path_factory.mktemp("uv") / "packages", "uv") / "bin/uv"
 
 
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14", "3.15"])
 @pytest.mark.parametrize("machine", MACHINES)
 def test_the_pins_have_wheels_and_fit_each_other(uv: Path, tmp_path: Path, machine: str, python: str) -> None:
     lines = (ROOT / "constraints.txt").read_text("utf-8").splitlines(keepends=True)

@@ -14,12 +14,13 @@ from macos_imitation import imitate_in, needs_linux, noted
 from suites import SUITES
 from wheels import ROOT, foreign_environment, must, run
 
-NEWEST = "3.14"
+NEWEST = "3.15"
 
 
 @pytest.fixture
 def checkout(tmp_path):
-    return shutil.copytree(ROOT, tmp_path / "checkout", symlinks=True, ignore=ignored_by_git())
+    """A copy as an unpacked ZIP file gives it: without .git, and under a path with spaces and Hangul."""
+    return shutil.copytree(ROOT, tmp_path / "내려받은 board (1)", symlinks=True, ignore=ignored_by_git())
 
 
 @pytest.fixture
@@ -32,7 +33,7 @@ def newest_python():
 
 @pytest.mark.timeout(1800)
 def test_the_quick_tier_passes_on_the_newest_python(newest_python, checkout):
-    run_quick_tier(checkout, PYTHON=newest_python)
+    run_quick_tier(checkout, PYTHON=newest_python, CC="false")  # With this compiler, every build of C code fails.
     assert run(checkout, checkout / ".venv/bin/python", "--version").stdout.startswith(f"Python {NEWEST}.")
 
 
@@ -43,7 +44,8 @@ def test_the_quick_tier_passes_with_macos_imitated(checkout, tmp_path_factory):
     imitate_in(checkout / ".venv")
     (temporary := checkout.parent / "tmp").symlink_to(tmp_path_factory.mktemp("private"))  # On macOS, /tmp and /var are links.
     run_quick_tier(checkout, TMPDIR=str(temporary))
-    assert sum("'pytest'" in command for _pid, command in noted(checkout / ".venv", "started")) >= len(SUITES)
+    quick_suites = [suite for suite in SUITES if suite.has_quick_tests(ROOT)]
+    assert sum("'pytest'" in command for _pid, command in noted(checkout / ".venv", "started")) >= len(quick_suites)
     assert noted(checkout / ".venv", "reverse-lookup") == []
 
 
@@ -68,6 +70,7 @@ def ignored_by_git():
     """A filter for `shutil.copytree`. It reads .gitignore itself, so that the checkout need not be a repository."""
     # In .gitignore, a leading slash anchors a pattern at the root. At the root, all patterns apply.
     patterns = [line.rstrip("/") for line in (ROOT / ".gitignore").read_text("utf-8").split()]
+    patterns.append("/.git")
     anywhere = [pattern for pattern in patterns if not pattern.startswith("/")]
     at_the_top = [pattern.removeprefix("/") for pattern in patterns]
     return lambda directory, names: shutil.ignore_patterns(*at_the_top if directory == str(ROOT) else anywhere)(directory, names)

@@ -7,6 +7,7 @@ from aiokafka.record.default_records import DefaultRecordBatch as AiokafkaBatch
 from aiokafka.record.default_records import DefaultRecordBatchBuilder as AiokafkaBuilder
 from kafka.record.default_records import DefaultRecordBatch as KafkaPythonBatch
 from kafka.record.default_records import DefaultRecordBatchBuilder as KafkaPythonBuilder
+from prerequisites import needs_lz4
 from tinykraft_wire.record.batch import NO_TIMESTAMP, SEQUENCE_MAX, TimestampType, check_crc, read_header
 from tinykraft_wire.record.builder import (
     ControlType,
@@ -16,10 +17,11 @@ from tinykraft_wire.record.builder import (
     control_key,
     control_type,
 )
-from tinykraft_wire.record.compression import CODEC_NAMES, NONE
+from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD
 from tinykraft_wire.record.records import Record, iter_records
 
 CODECS = range(5)  # none, gzip, snappy, lz4 and zstd
+CODECS_OF_CLIENTS = [NONE, GZIP, SNAPPY, pytest.param(LZ4, marks=[needs_lz4, pytest.mark.full]), ZSTD]
 # Offset, timestamp, key, value and headers. One header's name is not ASCII.
 RECORDS = [
     Record(0, 1_700_000_000_000, b"key", b"value"),
@@ -56,7 +58,7 @@ def test_uncompressed_batch_equals_those_of_other_clients_byte_for_byte(producer
         assert (other[:12], other[16:]) == (ours[:12], ours[16:])
 
 
-@pytest.mark.parametrize("codec", CODECS, ids=CODEC_NAMES)
+@pytest.mark.parametrize("codec", CODECS_OF_CLIENTS, ids=CODEC_NAMES)
 def test_batches_built_by_other_clients_are_read(codec: int) -> None:
     for batch in builders(codec, (5, 2, 1000)):
         header = read_header(batch)
@@ -65,7 +67,7 @@ def test_batches_built_by_other_clients_are_read(codec: int) -> None:
         assert list(iter_records(batch, header)) == [record._replace(headers=record.headers or ()) for record in RECORDS]
 
 
-@pytest.mark.parametrize("codec", CODECS, ids=CODEC_NAMES)
+@pytest.mark.parametrize("codec", CODECS_OF_CLIENTS, ids=CODEC_NAMES)
 @pytest.mark.parametrize("reader", [KafkaPythonBatch, AiokafkaBatch], ids=["kafka-python", "aiokafka"])
 def test_other_clients_read_our_batches(codec: int, reader: Any) -> None:
     batch = reader(build_batch(RECORDS, codec=codec, base_offset=50))

@@ -5,12 +5,12 @@ import gzip
 import random
 import tracemalloc
 
-import lz4.frame
 import pytest
 import snappy
 import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from prerequisites import needs_lz4
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.record.compression import (
     CODEC_NAMES,
@@ -53,7 +53,6 @@ def test_arbitrary_data_survives_a_round_trip(codec: int, data: bytes) -> None:
 def test_other_libraries_decompress_our_output(sample: str) -> None:
     data = SAMPLES[sample]
     assert gzip.decompress(compress(GZIP, data)) == data
-    assert lz4.frame.decompress(compress(LZ4, data)) == data
     assert zstandard.ZstdDecompressor().decompress(compress(ZSTD, data), max_output_size=len(data)) == data
 
 
@@ -61,8 +60,6 @@ def test_other_libraries_decompress_our_output(sample: str) -> None:
 def test_output_of_other_libraries_is_decompressed(sample: str) -> None:
     data = SAMPLES[sample]
     assert decompress(GZIP, gzip.compress(data, 9)) == data
-    assert decompress(LZ4, lz4.frame.compress(data, block_linked=False)) == data
-    assert decompress(LZ4, lz4.frame.compress(data, block_linked=True, content_checksum=True, store_size=False)) == data
     assert decompress(ZSTD, zstandard.ZstdCompressor(level=19).compress(data)) == data
     streaming = zstandard.ZstdCompressor(write_content_size=False).compressobj()
     assert decompress(ZSTD, streaming.compress(data) + streaming.flush()) == data
@@ -73,8 +70,24 @@ def test_concatenated_gzip_members_are_all_decompressed() -> None:
     assert decompress(GZIP, gzip.compress(b"first ") + gzip.compress(b"second")) == b"first second"
 
 
+@needs_lz4
+@pytest.mark.full
+@pytest.mark.parametrize("sample", ["small", "random", "zeros"])
+def test_lz4_data_is_exchanged_with_another_library(sample: str) -> None:
+    import lz4.frame
+
+    data = SAMPLES[sample]
+    assert lz4.frame.decompress(compress(LZ4, data)) == data
+    assert decompress(LZ4, lz4.frame.compress(data, block_linked=False)) == data
+    assert decompress(LZ4, lz4.frame.compress(data, block_linked=True, content_checksum=True, store_size=False)) == data
+
+
+@needs_lz4
+@pytest.mark.full
 def test_lz4_has_independent_blocks() -> None:
     """Kafka's reader rejects linked blocks."""
+    import lz4.frame
+
     info = lz4.frame.get_frame_info(compress(LZ4, RANDOM))
     assert info["block_linked"] is False
 
