@@ -16,6 +16,7 @@ import pytest
 import yaml
 from board_cli.compose import listings
 from board_cli.services import ROOT, SERVICES
+from prerequisites import needs_clone
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
 
@@ -261,6 +262,7 @@ def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: 
         unchecked.extend(after[name].get("depends_on", {}))
 
 
+@needs_clone
 def test_names_volumes_variables_and_overrides_of_release_1_0_0_keep_working(clone: Path) -> None:
     released = subprocess.check_output(["git", "show", "ac382efe:docker-compose.yml"], cwd=ROOT, timeout=60)
     (clone / "released.yml").write_bytes(released)

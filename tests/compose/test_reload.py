@@ -12,12 +12,13 @@ from add_a_field import add_the_field
 from board_cli.services import ROOT
 from exercises import TIMEOUT_SECONDS, Reader, do_the_exercises, start_command
 from getting_started import COMPOSE
+from prerequisites import needs_clone
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 from .conftest import BROKERS, Project
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(2400)]
+pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(2400)]
 OTHER_USER = 1234  # Neither root nor the containers' user.
 
 

@@ -13,12 +13,13 @@ from pathlib import Path
 import pytest
 import yaml
 from board_cli.services import ROOT
+from prerequisites import needs_clone
 from waiting import wait_until
 from wheels import clone_as_on_windows
 
 from .conftest import Project
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
+pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(3000)]
 POST = {"board_id": "1", "title": "예전 글", "content": "본문"}
 
 

@@ -13,6 +13,7 @@ from crash.chaos_check import settle
 from crash.chaos_load import TOPIC, Load
 from crash.stepwise import PARTITIONS, Librdkafka, visible
 from peers.earlier import Earlier, unpack
+from prerequisites import needs_clone
 from tinykraft.cli import main as cli
 from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing import Cluster
@@ -20,7 +21,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from waiting import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(900)]
 UPGRADE = ("features", "upgrade", "--feature", "transaction.version=2")
 ORDERS = "orders"
 

@@ -8,10 +8,11 @@ import pytest
 from crash.chaos_check import directory_problems
 from crash.mixed_load import SETTINGS, MixedLoad, run
 from peers.earlier import unpack
+from prerequisites import needs_clone
 from tinykraft.testing import Cluster
 from waiting import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(900)]
 RELEASE = "b15402b5"  # The git commit of the last release that could not reassign partitions.
 UPGRADE = ("features", "upgrade", "--feature", "kraft.version=1")
 

@@ -9,9 +9,10 @@ import pytest
 from crash.chaos_check import directory_problems
 from crash.mixed_load import SETTINGS, MixedLoad, run
 from peers.earlier import commit_of, unpack
+from prerequisites import needs_clone
 from tinykraft.testing import Cluster
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(900)]
 # Commits and tags, oldest first. `./board release` adds to them.
 RELEASES = (
     "97e3bcb6",

@@ -21,6 +21,7 @@ from board_cli.services import ROOT
 from kubernetes import argo_cd
 from kubernetes.conftest import IMAGES, namespace
 from kubernetes.release import CHART, TIMEOUT, Release, run
+from prerequisites import needs_clone
 from waiting import wait_until
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
@@ -100,6 +101,7 @@ def test_the_same_values_change_nothing_and_a_new_image_keeps_the_secrets(releas
     check_that_the_board_works(release)
 
 
+@needs_clone
 def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(release: Release, tmp_path: Path) -> None:
     # Install the chart as it was in the previous release.
     archive = subprocess.check_output(["git", "-C", ROOT, "archive", f"{RELEASED}:{CHART.relative_to(ROOT)}"])

@@ -13,6 +13,8 @@ import run_tests
 import soak_results
 from suites import Suite
 
+pytestmark = pytest.mark.full  # They need git.
+
 NAMES = ["first", "second", "third"]
 
 
