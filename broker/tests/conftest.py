@@ -1,9 +1,14 @@
-"""Shared set-up of the broker's unit tests: the `--rewrite` option, a strict simulated disk, and a higher GC threshold."""
+"""Shared set-up of the broker's unit tests: the `--rewrite` option, a strict simulated disk, and a higher GC threshold.
+
+Tests that use the fixture `each_form` run with the interpreted loop over records, and again with the compiled one.
+"""
 
 import gc
 from collections.abc import Iterator
+from types import ModuleType
 
 import pytest
+from tinykraft.log import record_scan, record_walk, validation, walk_loader
 from tinykraft.storage.simulated import SimulatedStorage
 
 # Simulated brokers create objects all the time. With the default of 700, collections take much of the run.
@@ -30,3 +35,22 @@ def windows_rules() -> Iterator[None]:
 def rewrite(request: pytest.FixtureRequest) -> bool:
     """True if `--rewrite` was given, in which case scenario files are updated instead of compared."""
     return bool(request.config.getoption("--rewrite", default=False))
+
+
+@pytest.fixture(scope="session")
+def compiled_walk() -> ModuleType:
+    """The compiled form of `record_walk`."""
+    compiled = walk_loader.load_compiled()
+    if compiled is None:
+        pytest.skip("the record loop is not compiled: that needs a C compiler and Python's headers")
+    return compiled
+
+
+@pytest.fixture(scope="module", params=["interpreted", "compiled"])
+def each_form(request: pytest.FixtureRequest) -> Iterator[ModuleType]:
+    """Make the broker use one form of `record_walk`, and return that module."""
+    form = request.getfixturevalue("compiled_walk") if request.param == "compiled" else record_walk
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(record_scan, "record_walk", form)
+        patch.setattr(validation, "record_walk", form)
+        yield form

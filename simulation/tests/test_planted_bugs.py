@@ -34,7 +34,9 @@ def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
     """The broker acknowledges a batch at once, and appends it only LATE_MS later."""
     append = ReplicaManager.append
 
-    def append_later(self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None) -> AppendInfo:
+    def append_later(
+        self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None, **_: Any
+    ) -> AppendInfo:
         batch_copy, header, end_offset = bytes(batch), read_header(batch), partition.log.log_end_offset
 
         def append_now() -> None:

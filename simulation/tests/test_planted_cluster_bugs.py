@@ -52,7 +52,7 @@ from tinykraft_wire.record.records import iter_records
 from .biting import Plant, assert_found, with_seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-COMPACTION_STAYS = Compaction._stays  # The unpatched method that decides whether compaction keeps a record.
+COMPACTION_STAYS = Compaction._staying  # The unpatched method that decides which records compaction keeps.
 
 
 def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
@@ -230,7 +230,7 @@ def an_empty_voter_votes_for_anybody(patch: pytest.MonkeyPatch) -> None:
 
 def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
     """Compaction removes a tombstone in the same round as the values that it deletes."""
-    patch.setattr(Compaction, "_stays", lambda self, record, expired: COMPACTION_STAYS(self, record, expired=True))
+    patch.setattr(Compaction, "_staying", lambda *arguments, expired: COMPACTION_STAYS(*arguments, expired=True))
 
 
 def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:

@@ -221,6 +221,7 @@ ALIASES = {
     "tinykraft.group.records:RECORDS_PER_STEP": "tinykraft.coordinator.runtime:RECORDS_PER_STEP",
     "tinykraft.group.shard:APPEND_ERRORS": "tinykraft.coordinator.journal:APPEND_ERRORS",
     "tinykraft.log.cleaning:Wait": "tinykraft.clock.slices:Wait",
+    "tinykraft.log.decoding:decoded": "tinykraft._retired:decoded",
     "tinykraft.log.file_names:SEGMENT_SUFFIXES": "tinykraft._retired:SEGMENT_SUFFIXES",
     "tinykraft.log.partition_log:CallLater": "tinykraft.log.local_log:CallLater",
     "tinykraft.log.partition_log:SUSPECT_BYTES": "tinykraft.log.local_log:SUSPECT_BYTES",

@@ -1,16 +1,19 @@
 """Keeps removed public names importable for outside code. `_aliases` redirects their old paths here; the broker uses none."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 from uuid import UUID
 
 from tinykraft_wire.protocol.acls import ResourceType
+from tinykraft_wire.record.batch import BatchHeader, Buffer
+from tinykraft_wire.record.records import Record, read_records
 
 from tinykraft.authorizer.port import SUPPORTED
 from tinykraft.clock.port import Clock
-from tinykraft.clock.slices import finish
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.config import BrokerConfig
 from tinykraft.config.security import SecurityProtocol
+from tinykraft.log.decoding import decompressed, paced
 from tinykraft.log.file_names import LOG, OFFSET_INDEX, TIME_INDEX
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.producer_recovery import rebuild_aborted_in_steps, recall_unreplicated_in_steps
@@ -59,3 +62,8 @@ def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment
 
 
 Function = Callable[..., Any]
+
+
+def decoded(batch: Buffer, header: BatchHeader) -> Steps[Iterator[tuple[Record, bool]]]:
+    """Return an iterator of a batch's records, as `paced` yields them. In a large batch the values are views, not copies."""
+    return paced(read_records((yield from decompressed(batch, header)), header))

@@ -9,14 +9,17 @@ a stepwise generator to its result.
 
 from collections.abc import Iterable, Iterator, Mapping
 
+import pytest
 from tinykraft.clock.slices import finish
-from tinykraft.log.compaction import Compaction, NewestOffsets
-from tinykraft.log.decoding import RECORDS_PER_STEP
+from tinykraft.log.compaction import HASH_BYTES, LATEST_MS, Compaction, NewestOffsets
+from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES, RECORDS_PER_STEP
 from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft_wire.record.batch import Buffer, TimestampType, check_crc, read_header
 from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
+from tinykraft_wire.record.compression import CODEC_NAMES
 from tinykraft_wire.record.records import Record, iter_records
 
+pytestmark = pytest.mark.usefixtures("each_form")
 NOW_MS, RETENTION_MS = 1_000_000, 5_000
 
 
@@ -101,6 +104,31 @@ def test_log_append_time_is_kept_when_a_delete_horizon_is_set() -> None:
     batch = build_batch([(b"a", None)], 6, timestamp_type=TimestampType.LOG_APPEND_TIME)
     (marked,) = compacted([batch])
     assert [record.timestamp for record in records_in([marked])] == [6]
+
+
+@pytest.mark.parametrize("codec", CODEC_NAMES)
+@pytest.mark.parametrize("value_bytes", [40, pytest.param(DECOMPRESSED_PER_STEP_BYTES, marks=pytest.mark.full)])
+def test_records_are_unchanged_by_getting_and_outliving_a_delete_horizon(codec: str, value_bytes: int) -> None:
+    replaced = Record(0, 900, b"a", b"old")
+    values = [Record(1, 5, b"a", bytes(value_bytes), [("h", None)]), Record(2, 5, b"b", b""), Record(3, -1, b"c", b"v")]
+    tombstone = Record(4, 70, b"d", None)
+    (marked,) = compacted([build_batch([replaced, *values, tombstone], codec=CODEC_NAMES.index(codec))])
+    assert list(records_in([marked])) == [*values, tombstone]
+    (rest,) = compacted([marked], NewestOffsets(start_offset=5), NOW_MS + RETENTION_MS)
+    assert list(records_in([rest])) == values
+    assert [read_header(batch).max_timestamp for batch in (marked, rest)] == [70, 5]
+    assert CODEC_NAMES[read_header(rest).codec] == codec
+
+
+def test_a_negative_timestamp_stays_readable_with_the_latest_horizon() -> None:
+    remains = compacted([build_batch([(b"a", None)], -5)], now_ms=LATEST_MS)
+    assert list(records_in(remains)) == [Record(0, -1, b"a", None)]
+
+
+@pytest.mark.parametrize("length", [0, HASH_BYTES - 1, HASH_BYTES, HASH_BYTES + 1])
+def test_a_key_of_any_length_replaces_only_itself(length: int) -> None:
+    batch = build_batch([(bytes(length), b"1"), (bytes(length + 1), b"2"), (bytes(length), b"3")])
+    assert [record.value for record in records_in(compacted([batch]))] == [b"2", b"3"]
 
 
 def test_records_without_a_key_are_removed() -> None:

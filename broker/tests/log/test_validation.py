@@ -9,13 +9,17 @@ import dataclasses
 from collections.abc import Callable
 
 import pytest
+from tinykraft.clock.slices import finish
 from tinykraft.log.conversion import Compression
+from tinykraft.log.record_scan import SCANNED_PER_STEP
 from tinykraft.log.validation import (
     RECORD_ERRORS_MAX,
     TIMESTAMP_BOUND_NONE,
     TRUSTED_WITHIN_MS,
+    QuickCheck,
     RecordValidationError,
     ValidationRules,
+    check_ahead,
     leader_batches,
     needs_check_ahead,
     only_batch,
@@ -29,6 +33,7 @@ from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, GZIP, LZ4,
 from tinykraft_wire.record.records import Record, iter_records
 from tinykraft_wire.record.varint import write_varint
 
+pytestmark = pytest.mark.usefixtures("each_form")
 NOW = 1_700_000_000_000
 HOUR = 3_600_000
 RULES = ValidationRules(
@@ -52,6 +57,7 @@ def refusal(batch: bytes, rules: ValidationRules = RULES) -> KafkaError:
     """Return the error with which validation must reject this batch."""
     with pytest.raises(KafkaError) as caught:
         validate_client_batch(batch, read_header(batch), rules, NOW)
+    assert not QuickCheck(lambda: True).passes(batch, rules, NOW)
     return caught.value
 
 
@@ -333,3 +339,29 @@ def test_records_with_wrong_offset_deltas_are_renumbered_when_their_codec_is_con
     batch = changed(with_records(first + first, 0), max_timestamp=NOW)  # Both records have the offset delta 0.
     header, converted = validate_client_batch(batch, read_header(batch), rules(compression=Compression(GZIP)), NOW)
     assert (header.codec, [record.offset for record in iter_records(converted, header)]) == (GZIP, [0, 1])
+
+
+@pytest.mark.parametrize("codec", [0, GZIP, SNAPPY, LZ4])
+def test_the_quick_check_passes_only_what_is_stored_as_it_is(codec: int) -> None:
+    batch = build_batch([Record(0, NOW + 1, b"k", b"v"), Record(1, NOW, None, b"w")], codec=codec)
+    passes = QuickCheck(lambda: True).passes
+    assert passes(batch, RULES, NOW)
+    assert finish(check_ahead(batch, RULES, NOW)) == batch
+    assert not passes(changed(batch, max_timestamp=NOW), RULES, NOW)
+    assert not passes(changed(batch, attributes=codec | 0x08), RULES, NOW)
+    assert not passes(batch, rules(compression=Compression(codec + 1)), NOW)
+
+
+@pytest.mark.parametrize(
+    "batch",
+    [
+        pytest.param(build_batch([(None, None)] * (SCANNED_PER_STEP * 9 // 10), NOW), id="records"),
+        pytest.param(build_batch([Record(0, NOW, None, None, [("", None)] * 8)] * (SCANNED_PER_STEP // 10), NOW), id="headers"),
+        pytest.param(build_batch([(None, bytes(900_000))], NOW, codec=LZ4), id="decompressed bytes"),
+    ],
+)
+def test_the_quick_check_does_one_step_and_those_that_it_is_granted(batch: bytes) -> None:
+    """Each batch is almost one step of work."""
+    grants = iter([True, True])
+    check = QuickCheck(lambda: next(grants, False))
+    assert [check.passes(batch, RULES, NOW) for _ in range(5)] == [True, True, True, False, False]

@@ -127,6 +127,7 @@ def usual_cost(replicas: tuple[int, ...]) -> Cost:
 
 
 @pytest.mark.full
+@pytest.mark.usefixtures("each_form")
 @pytest.mark.parametrize(
     ("replicas", "calls_max", "functions_max", "appends", "reads", "writes", "turns"),
     [

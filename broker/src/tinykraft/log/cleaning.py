@@ -16,12 +16,11 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import pairwise
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer, CorruptBatch, check_crc, iter_batches, peek_size, read_header
 
 from tinykraft.clock.slices import DiskSteps
-from tinykraft.log.compaction import AbortedLookup, Compaction, NewestOffsets
 from tinykraft.log.decoding import RECORDS_PER_STEP
 from tinykraft.log.file_names import CLEANED
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
@@ -31,6 +30,9 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File, FsyncError, InUseError, OnDone
+
+if TYPE_CHECKING:
+    from tinykraft.log.compaction import Compaction, NewestOffsets
 
 WINDOW_BYTES = 1 << 20  # How much of a segment is read at a time, unless a batch is larger.
 # The most segments that are merged into one, since they are all swapped in a single turn of the event loop.
@@ -94,6 +96,8 @@ class Cleaning:
         *,
         marker_retention_ms: int | None = None,
     ) -> None:
+        from tinykraft.log.compaction import AbortedLookup  # noqa: PLC0415 - A broker starts sooner without this module.
+
         self.log = log
         # Set when the round ends: the size of the transaction markers that remain although their transactions have no batch left.
         self.spare_marker_bytes = 0
@@ -127,6 +131,8 @@ class Cleaning:
 
     def _clean(self) -> DiskSteps:
         """Yield the steps of the round. It begins by noting each producer's last batch, which must stay in the log."""
+        from tinykraft.log.compaction import Compaction, NewestOffsets  # noqa: PLC0415 - As above.
+
         self._remove_unfinished()
         log, config = self.log, self.log.config
         newest = NewestOffsets(self._part.start_offset)
@@ -160,7 +166,7 @@ class Cleaning:
         log.first_dirty_offset = newest.end_offset
         self.spare_marker_bytes = compaction.spare_marker_bytes
 
-    def _take_keys(self, newest: NewestOffsets, header: BatchHeader, batch: Buffer) -> Iterator[None]:
+    def _take_keys(self, newest: "NewestOffsets", header: BatchHeader, batch: Buffer) -> Iterator[None]:
         return newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)
 
     def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> DiskSteps:
@@ -186,7 +192,7 @@ class Cleaning:
                 if length <= len(window) or position + length > segment.size:
                     raise CorruptBatch(f"{segment.log.path} has no whole batch at {position}")
 
-    def _rewrite(self, due: deque[Segment], compaction: Compaction) -> DiskSteps:
+    def _rewrite(self, due: deque[Segment], compaction: "Compaction") -> DiskSteps:
         """Merge what remains of the next segments in `due` into one new segment, fsync it, and swap it in."""
         config, directory, base_offset = self.log.config, self.log.directory, due[0].base_offset
         cleaned = self.log.cleaned = Segment(
@@ -232,7 +238,7 @@ class Cleaning:
             and end_offset - cleaned.base_offset <= RELATIVE_OFFSET_MAX
         )
 
-    def _write(self, output: "_Output", compaction: Compaction, header: BatchHeader, batch: Buffer) -> Iterator[None]:
+    def _write(self, output: "_Output", compaction: "Compaction", header: BatchHeader, batch: Buffer) -> Iterator[None]:
         aborted = self._aborted.find(header)
         # An abort stays in the index while its transaction has batches left.
         if aborted is not None and header.is_control and compaction.has_remains(header.producer_id):

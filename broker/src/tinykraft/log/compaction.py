@@ -15,19 +15,24 @@ delete horizon is the time after which its tombstones or its marker may be dropp
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from hashlib import blake2b
+from typing import TYPE_CHECKING
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer
-from tinykraft_wire.record.builder import builder_like, empty_batch
-from tinykraft_wire.record.records import Record, iter_records
+from tinykraft_wire.record.builder import empty_batch
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import decoded, paced
+from tinykraft.log.decoding import decompressed
+from tinykraft.log.filtered_batch import FilteredBatch
 from tinykraft.log.producer_state import NO_OFFSET
+from tinykraft.log.record_scan import stored_records
 from tinykraft.log.transactions import AbortedTransaction
 
-# One round of compaction maps about this many keys at most (150 bytes each). Later records wait for the next round.
+if TYPE_CHECKING:
+    from tinykraft.log.record_walk import WalkedRecord
+
+# One round of compaction maps about this many keys at most (160 bytes each). Later records wait for the next round.
 KEYS_MAX = 250_000
-HASH_BYTES = 16  # Longer keys are represented by a hash of this size.
+HASH_BYTES = 40  # Longer keys are represented by a hash of this size. Hashing is slow, and the text of a UUID needs none.
 LATEST_MS = 2**63 - 1  # The largest timestamp that a batch header can hold.
 ABORTED_OFFSETS = 2_000  # Aborted transactions are loaded for this many offsets at a time.
 
@@ -68,16 +73,25 @@ class NewestOffsets:
         if self.is_full:
             return
         if header.last_offset >= self.end_offset and not (is_aborted or header.is_control):
-            for record, ends_step in (yield from decoded(batch, header)):
-                if record.key is not None and record.offset >= self.end_offset:
-                    self._newest[_digest(record.key)] = record.offset
-                if ends_step:
+            payload = yield from decompressed(batch, header)
+            records_left = header.records_count
+            for records in stored_records(payload, header):
+                self._map(records, header.base_offset)
+                records_left -= len(records)
+                if records_left:
                     if self._fill():
-                        self.end_offset = max(self.end_offset, record.offset + 1)
+                        self.end_offset = max(self.end_offset, header.base_offset + records[-1].offset_delta + 1)
                         return
                     yield
         self.end_offset = max(self.end_offset, header.next_offset)
         self._fill()
+
+    def _map(self, records: list["WalkedRecord"], base_offset: int) -> None:
+        for record in records:
+            key = record.key
+            offset = base_offset + record.offset_delta
+            if key is not None and offset >= self.end_offset:
+                self._newest[_digest(key)] = offset
 
     def _fill(self) -> bool:
         """Update `is_full`, and return it."""
@@ -131,23 +145,22 @@ class Compaction:
         expired = horizon_ms is not None and horizon_ms <= self._now_ms and not self._keeps_tombstones
         if header.is_control:
             return (yield from self._compact_marker(header, batch, horizon_ms, expired=expired))
-        kept: list[Record] = []
-        has_tombstones = False
-        for record, ends_step in () if is_aborted else (yield from decoded(batch, header)):
-            if self._stays(record, expired=expired):
-                kept.append(record)
-                has_tombstones |= record.value is None
-            if ends_step:
-                yield
-        if not kept:
+        kept = FilteredBatch(header)
+        if not is_aborted:
+            payload = yield from decompressed(batch, header)
+            for step, records in enumerate(stored_records(payload, header)):
+                if step:
+                    yield
+                kept.add(payload, self._staying(records, header.base_offset, expired=expired))
+        if not kept.count:
             return self.emptied(header) if self._is_last_of_producer(header) else None
         self._note_remaining(header)
         # A horizon is set only if the map covers the whole batch: only then are the values that its tombstones delete removed.
-        if has_tombstones and horizon_ms is None and header.next_offset <= self._newest.end_offset:
+        if kept.has_tombstones and horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._new_horizon_ms
-        elif len(kept) == header.records_count and horizon_ms == header.delete_horizon_ms:
+        elif kept.count == header.records_count and horizon_ms == header.delete_horizon_ms:
             return batch
-        return (yield from _rebuilt(header, kept, horizon_ms))
+        return (yield from kept.build(horizon_ms))
 
     def _compact_marker(
         self, header: BatchHeader, batch: Buffer, horizon_ms: int | None, *, expired: bool
@@ -167,7 +180,11 @@ class Compaction:
         self.spare_marker_bytes += 0 if is_needed else header.size
         if horizon_ms == header.delete_horizon_ms:
             return batch
-        return (yield from _rebuilt(header, list(iter_records(batch, header)), horizon_ms))
+        marker = FilteredBatch(header)
+        payload = yield from decompressed(batch, header)
+        for records in stored_records(payload, header):
+            marker.add(payload, records)
+        return (yield from marker.build(horizon_ms))
 
     def emptied(self, header: BatchHeader) -> bytes:
         """Return the batch without its records, and note that it remains in the log."""
@@ -182,12 +199,17 @@ class Compaction:
         """Return whether a batch remains of the transaction that this producer's next marker ends."""
         return producer_id in self._in_transaction
 
-    def _stays(self, record: Record, *, expired: bool) -> bool:
-        if record.offset >= self._newest.end_offset:
-            return True
-        if record.key is None or self._newest.has_newer(record.key, record.offset):
-            return False
-        return record.value is not None or not expired
+    def _staying(self, records: list["WalkedRecord"], base_offset: int, *, expired: bool) -> list["WalkedRecord"]:
+        """Return the records that the map does not cover, and the newest of each key unless it is an `expired` tombstone."""
+        newest = self._newest
+        staying = []
+        for record in records:
+            key = record.key
+            offset = base_offset + record.offset_delta
+            is_obsolete = key is None or newest.has_newer(key, offset) or (expired and record.is_tombstone)
+            if not is_obsolete or offset >= newest.end_offset:
+                staying.append(record)
+        return staying
 
     def _is_last_of_producer(self, header: BatchHeader) -> bool:
         """Return whether recovery needs this batch to learn the producer's epoch and next sequence number."""
@@ -195,15 +217,6 @@ class Compaction:
         if last == NO_OFFSET and header.is_control:
             return self._epochs.get(header.producer_id, header.producer_epoch) == header.producer_epoch
         return last == header.last_offset
-
-
-def _rebuilt(header: BatchHeader, records: list[Record], delete_horizon_ms: int | None) -> Steps[bytes]:
-    builder = builder_like(header, delete_horizon_ms)
-    for record, ends_step in paced(records):
-        builder.append(record.timestamp, record.key, record.value, record.headers, offset=record.offset)
-        if ends_step:
-            yield
-    return builder.build(last_offset=header.last_offset)
 
 
 def _digest(key: bytes) -> bytes:

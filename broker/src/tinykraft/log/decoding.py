@@ -7,8 +7,8 @@ these functions are generators (`Steps`): each `yield` ends a step and lets the 
 from collections.abc import Iterable, Iterator
 
 from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, Buffer
-from tinykraft_wire.record.compression import NONE, TooLarge, decompress
-from tinykraft_wire.record.records import Record, read_records
+from tinykraft_wire.record.compression import NONE, SNAPPY, TooLarge, decompress, decompress_into
+from tinykraft_wire.record.records import Record
 
 from tinykraft.clock.slices import Steps
 
@@ -19,23 +19,38 @@ BYTES_PER_RECORD = 8192
 DECOMPRESSED_PER_STEP_BYTES = 2 << 20
 # The most requests that decode records at the same time. Each holds one decompressed batch in memory.
 DECODING_REQUESTS_MAX = 4
+# A compressed payload above this size is decompressed into a reused buffer, so a broker with little traffic never allocates one.
+SMALL_PAYLOAD_BYTES = 8192
+# The buffers that are not in use. There is more than one only if brokers run on several threads of a process.
+_spare_buffers: list[memoryview] = []
 
 
 def decompressed(batch: Buffer, header: BatchHeader) -> Steps[bytes | memoryview]:
     """Return a batch's records, decompressed but still encoded. Raises CompressionError if they cannot be decompressed."""
-    payload = memoryview(batch)[HEADER_SIZE : header.size]
-    if header.codec == NONE:
-        return bytes(payload) if len(payload) <= DECOMPRESSED_PER_STEP_BYTES else payload  # A large copy would take too long.
     try:
-        return decompress(header.codec, payload, DECOMPRESSED_PER_STEP_BYTES)
+        return decompressed_at_once(batch, header)
     except TooLarge:
         from tinykraft.log.decompressor import decompress_aside  # noqa: PLC0415 - the broker may run in a threadless browser
-    return (yield from decompress_aside(header.codec, payload))
+    return (yield from decompress_aside(header.codec, memoryview(batch)[HEADER_SIZE : header.size]))
 
 
-def decoded(batch: Buffer, header: BatchHeader) -> Steps[Iterator[tuple[Record, bool]]]:
-    """Return an iterator of a batch's records, as `paced` yields them. In a large batch the values are views, not copies."""
-    return paced(read_records((yield from decompressed(batch, header)), header))
+def decompressed_at_once(batch: Buffer, header: BatchHeader) -> bytes | memoryview:
+    """Do as `decompressed`, but raise TooLarge if that would take more than one step."""
+    payload = memoryview(batch)[HEADER_SIZE : header.size]
+    codec = header.codec
+    if codec == NONE:
+        return bytes(payload) if len(payload) <= DECOMPRESSED_PER_STEP_BYTES else payload  # A large copy would take too long.
+    if codec == SNAPPY or len(payload) <= SMALL_PAYLOAD_BYTES:
+        return decompress(codec, payload, DECOMPRESSED_PER_STEP_BYTES)
+    # Only snappy always states the decompressed size. For the others, `decompress` would start again after each wrong guess.
+    try:
+        buffer = _spare_buffers.pop()
+    except IndexError:
+        buffer = memoryview(bytearray(DECOMPRESSED_PER_STEP_BYTES))
+    try:
+        return bytes(buffer[: decompress_into(codec, payload, buffer)])
+    finally:
+        _spare_buffers.append(buffer)
 
 
 def paced(records: Iterable[Record]) -> Iterator[tuple[Record, bool]]:

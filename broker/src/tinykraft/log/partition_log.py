@@ -62,15 +62,16 @@ class PartitionLog(LocalLog):
         self._segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if compacts(config) else config.segment_ms
 
     def append_as_leader(
-        self, buffer: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None
+        self, buffer: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None, is_checked: bool = False
     ) -> AppendInfo:
         """Validate the one batch of a Produce request, assign its offsets and write it. Raises KafkaError if it is refused.
 
         An idempotent producer's duplicate is not written again. `now_ms` is wall time. `guard` rejects a transactional write
-        whose transaction has ended since `ProducerState.start_verification`.
+        whose transaction has ended since `ProducerState.start_verification`. `is_checked` says that the caller has validated it.
         """
         header, batch = only_batch(buffer)
-        if repaired := validate_client_batch(batch, header, self.rules, now_ms):
+        repaired = None if is_checked else validate_client_batch(batch, header, self.rules, now_ms)
+        if repaired is not None:
             header, batch = repaired
         if header.producer_id >= 0:
             known = self.producers.check(header, guard=guard)  # The original batch, if this is a retry.

@@ -14,8 +14,9 @@ from typing import NamedTuple
 from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import decoded
+from tinykraft.log.decoding import decompressed
 from tinykraft.log.file_slice import Batches, FileSlice
+from tinykraft.log.record_scan import stored_records, timestamp_of
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
@@ -187,14 +188,18 @@ def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Searc
 def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offsets: range) -> Search:
     """Decode the batches in steps, and return the first record in `offsets` at or after `timestamp`, or None."""
     for header, batch in batches:
-        for record, ends_step in (yield from decoded(batch, header)):
-            if record.timestamp >= timestamp and record.offset >= offsets.start:
-                # Only the match is compared with the end, because a client can store records with wrong offsets before it.
-                if record.offset >= offsets.stop:
-                    return None
-                return TimestampOffset(record.timestamp, record.offset, header.partition_leader_epoch)
-            if ends_step:
+        payload = yield from decompressed(batch, header)
+        for step, records in enumerate(stored_records(payload, header)):
+            if step:
                 yield
+            for record in records:
+                record_timestamp = timestamp_of(header, record.timestamp_delta)
+                offset = header.base_offset + record.offset_delta
+                if record_timestamp >= timestamp and offset >= offsets.start:
+                    # Only the match is compared with the end, because a client can store records with wrong offsets before it.
+                    if offset >= offsets.stop:
+                        return None
+                    return TimestampOffset(record_timestamp, offset, header.partition_leader_epoch)
         if header.base_offset in offsets and header.last_offset in offsets:
             # The client overstated the max timestamp (docs/adr/0137). A consumer that starts here misses nothing.
             return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)

@@ -20,7 +20,7 @@ cdef class RecordWalk:
     cdef const unsigned char[::1] _bytes
     cdef list _records
     cdef int64_t _count, _position, _work_left, _timestamp_delta, _timestamp_byte
-    cdef readonly int64_t index, min_timestamp_delta, max_timestamp_delta
+    cdef readonly int64_t index, first_timestamp_delta, min_timestamp_delta, max_timestamp_delta
     cdef readonly bint is_done, all_have_keys, is_numbered
 
     cpdef int64_t advance(self, int64_t work_max, list records)
@@ -37,6 +37,9 @@ cdef class RecordWalk:
 
     @cython.locals(raw_count=int64_t, count=int64_t, field=int64_t, raw_length=int64_t)
     cdef int64_t _skip_headers(self, int64_t at)
+
+    @cython.locals(raw_length=int64_t)
+    cdef (int64_t, int64_t) _read_length(self, int64_t at)
 
     @cython.locals(raw=int64_t, bits=int64_t, byte=int64_t)
     cdef (int64_t, int64_t) _read_varint(self, int64_t at)

@@ -51,6 +51,7 @@ class RecordWalk:
         self.index = 0  # That of the next record.
         self.is_done = False
         # What is known about the records so far.
+        self.first_timestamp_delta = 0
         self.min_timestamp_delta = 0
         self.max_timestamp_delta = 0
         self.all_have_keys = True
@@ -105,7 +106,7 @@ class RecordWalk:
             self._work_left -= 1
         self._position = start
 
-    def _read_fields(self, at: int, record: WalkedRecord | None) -> int:
+    def _read_fields(self, at: int, record: WalkedRecord | None) -> int:  # noqa: PLR0912 - The varints are read inline.
         """Read what follows a record's length, describe it in `record` if there is one, and return the position after it."""
         # The attributes are one unused byte. Most records were created in the same millisecond as the one before.
         if self._bytes[at + 1] == self._timestamp_byte:
@@ -129,7 +130,7 @@ class RecordWalk:
         if raw_key_length < 128:
             at += 1
         else:
-            raw_key_length, at = self._read_varint(at)
+            raw_key_length, at = self._read_length(at)
         key_start = at
         if raw_key_length & 1:
             self.all_have_keys = False
@@ -144,7 +145,7 @@ class RecordWalk:
             raw_value_length += 128 * self._bytes[at + 1] - 128
             at += 2
         else:
-            raw_value_length, at = self._read_varint(at)
+            raw_value_length, at = self._read_length(at)
         if not raw_value_length & 1:
             at += raw_value_length >> 1
 
@@ -176,10 +177,12 @@ class RecordWalk:
         if is_negative:
             delta = -delta - 1
         self._timestamp_delta = delta
-        if delta < self.min_timestamp_delta or self.index == 0:
-            self.min_timestamp_delta = delta
-        if delta > self.max_timestamp_delta or self.index == 0:
+        if self.index == 0:
+            self.first_timestamp_delta = self.min_timestamp_delta = self.max_timestamp_delta = delta
+        elif delta > self.max_timestamp_delta:
             self.max_timestamp_delta = delta
+        elif delta < self.min_timestamp_delta:
+            self.min_timestamp_delta = delta
         return at + 1
 
     def _skip_headers(self, at: int) -> int:
@@ -198,7 +201,7 @@ class RecordWalk:
             if raw_length < 128:
                 at += 1
             else:
-                raw_length, at = self._read_varint(at)
+                raw_length, at = self._read_length(at)
             if not raw_length & 1:
                 at += raw_length >> 1
             elif field % 2 == 0:
@@ -206,6 +209,13 @@ class RecordWalk:
         if at > len(self._bytes):
             raise IndexError(at)
         return at
+
+    def _read_length(self, at: int) -> tuple[int, int]:
+        """Do as `_read_varint`, but refuse a length beyond the payload, which could overflow an index on a 32-bit machine."""
+        raw_length, at = self._read_varint(at)
+        if not raw_length & 1 and at + (raw_length >> 1) > len(self._bytes):
+            raise IndexError(at)
+        return raw_length, at
 
     def _read_varint(self, at: int) -> tuple[int, int]:
         """Return a varint of up to five bytes, still zig-zag encoded, and the position after it."""

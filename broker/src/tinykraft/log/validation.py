@@ -8,13 +8,16 @@ With `log.record.validation.enable` every record is checked, as in Kafka. Withou
 - the batch has another codec than the topic's, and so is recompressed (`conversion`).
 
 ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are checked (docs/adr/0137).
-Checking is slow, so Produce does it before the append, in a generator that yields to the event loop after each short step
-(`check_ahead`), within the limits of `decoding`.
+
+A check must not block the event loop, so it runs in one of three places:
+- the append checks a batch of up to `SMALL_BATCH_BYTES` (`validate_client_batch`);
+- Produce checks ordinary batches before the append, as long as this turn of the event loop has time left (`QuickCheck`); and
+- it checks all others in a generator that yields after each short step (`check_in_steps`), within the limits of `decoding`.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import (
@@ -41,12 +44,16 @@ from tinykraft_wire.record.batch import (
     stamp,
 )
 from tinykraft_wire.record.compression import LZ4, NONE, ZSTD
-from tinykraft_wire.record.records import InvalidRecord, read_records
+from tinykraft_wire.record.records import InvalidRecord
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert, renumber
-from tinykraft.log.decoding import decompressed
-from tinykraft.log.record_scan import Scanned, scan_records
+from tinykraft.log.decoding import decompressed, decompressed_at_once
+from tinykraft.log.record_scan import SCANNED_PER_STEP, Scanned, scan_records, timestamp_of, walk_in_steps
+from tinykraft.log.walk_loader import record_walk
+
+if TYPE_CHECKING:
+    from tinykraft.log.record_walk import RecordWalk
 
 TIMESTAMP_BOUND_NONE = 2**63 - 1  # Kafka's default of message.timestamp.before.max.ms, which means no limit.
 DEFAULT_AFTER_MAX_MS = 3_600_000  # Kafka's default of message.timestamp.after.max.ms.
@@ -54,6 +61,11 @@ TRUSTED_WITHIN_MS = 60_000  # A max timestamp that is further from the broker's 
 RECORD_ERRORS_MAX = 100  # The most rejected records that one response lists.
 # An uncompressed batch up to this size can be decoded in about one step.
 SMALL_BATCH_BYTES = 1024
+# `QuickCheck` does not begin a batch with more records, because its work is lost if the turn's time runs out.
+QUICK_RECORDS_MAX = 2500
+# For `QuickCheck`, a batch costs as much as this many records, and this many of its bytes cost as much as one.
+WORK_PER_BATCH = 10
+BYTES_PER_WORK = 1024
 
 
 class RecordError(NamedTuple):
@@ -81,7 +93,7 @@ class ValidationRules:
 
 
 class CheckedBatch(bytes):
-    """A batch that `check_ahead` has validated, for one append. If `refusal` is set, that append raises it."""
+    """A batch that `check_in_steps` has validated, for one append. If `refusal` is set, that append raises it."""
 
     refusal: KafkaError | None = None
     sent_codec: int  # The codec that the client used.
@@ -93,6 +105,42 @@ class CheckedBatch(bytes):
         finally:
             # Its traceback refers to this batch: the cycle would keep both in memory.
             self.refusal = None
+
+
+class QuickCheck:
+    """Validates the ordinary batches of one request without yielding. It rejects nothing: `check_in_steps` finds the error.
+
+    The first step's worth of work is free, so that a small request never waits behind large ones. `take_step` charges each
+    further one to the budget of this turn of the event loop (`Slices.take_step`).
+    """
+
+    def __init__(self, take_step: Callable[[], bool]) -> None:
+        self._take_step = take_step
+        self._work_left = SCANNED_PER_STEP
+
+    def passes(self, buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
+        """Return True if the batch is valid and can be stored as it is, and False if that is not known."""
+        try:
+            header, batch = only_batch(buffer)
+            if header.records_count > QUICK_RECORDS_MAX or _is_converted(header, rules) or not self._may_go_on():
+                return False
+            _validate_header(batch, header, rules)
+            records = decompressed_at_once(batch, header)
+            if header.codec == LZ4:
+                _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
+            self._work_left -= WORK_PER_BATCH + max(len(batch), len(records)) // BYTES_PER_WORK
+            walk = record_walk.RecordWalk(records, header.records_count)
+            while not walk.is_done and self._may_go_on():
+                self._work_left -= walk.advance(self._work_left, None)
+        except KafkaError:
+            self._work_left -= SCANNED_PER_STEP  # The failed attempt may have taken a whole step.
+            return False
+        return _is_storable(walk, header, rules, now_ms)
+
+    def _may_go_on(self) -> bool:
+        while self._work_left <= 0 and self._take_step():
+            self._work_left += SCANNED_PER_STEP
+        return self._work_left > 0
 
 
 def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
@@ -167,7 +215,15 @@ def validate_client_batch(
     if isinstance(batch, CheckedBatch):
         batch.raise_if_refused()
         return None
-    return finish(_rewritten(batch, header, rules, now_ms)) if _must_decode(header, rules, now_ms, TRUSTED_WITHIN_MS) else None
+    if not (rules.checks_every_record or _must_decode(header, rules, now_ms, TRUSTED_WITHIN_MS)):
+        return None
+    if not header.attributes & CODEC_MASK and rules.compression is None:
+        # The usual small batch needs no generator, which would add to the latency of every single record.
+        walk = record_walk.RecordWalk(bytes(batch[HEADER_SIZE:]), header.records_count)
+        walk.advance(SCANNED_PER_STEP, None)
+        if _is_storable(walk, header, rules, now_ms):
+            return None
+    return finish(_rewritten(batch, header, rules, now_ms))
 
 
 def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
@@ -182,12 +238,27 @@ def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bo
 
 
 def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch]:
-    """Validate and convert a batch that `needs_check_ahead`, in steps. A rejection is stored in the result, not raised."""
+    """Do as `check_in_steps`, but return a copy of a batch that can be stored as it is."""
+    checked = yield from check_in_steps(buffer, rules, now_ms)
+    if checked is None:
+        header, batch = only_batch(buffer)
+        checked = CheckedBatch(batch)
+        checked.sent_codec = header.codec
+    return checked
+
+
+def check_in_steps(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch | None]:
+    """Validate and convert a batch that `needs_check_ahead`. Return None if it can be stored as it is.
+
+    A rejection is stored in the result, not raised.
+    """
     header, batch = only_batch(buffer)
     try:
         _validate_header(batch, header, rules)
         rewritten = yield from _rewritten(batch, header, rules, now_ms)
-        checked = CheckedBatch(rewritten[1] if rewritten else batch)
+        if rewritten is None:
+            return None
+        checked = CheckedBatch(rewritten[1])
     except KafkaError as error:
         checked = CheckedBatch(batch)
         # Tracebacks would keep the decompressed records in memory.
@@ -202,6 +273,25 @@ def sent_codec(batch: Buffer) -> int:
     return batch.sent_codec if isinstance(batch, CheckedBatch) else peek_attributes(batch) & CODEC_MASK
 
 
+def _is_converted(header: BatchHeader, rules: ValidationRules) -> bool:
+    return rules.compression is not None and rules.compression.codec != header.codec
+
+
+def _is_storable(walk: "RecordWalk", header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
+    """Return whether a walk's summary proves that `_rewritten` would neither reject a record nor correct the header."""
+    oldest = header.base_timestamp + walk.min_timestamp_delta
+    newest = header.base_timestamp + walk.max_timestamp_delta
+    return (
+        walk.is_done
+        and walk.is_numbered
+        and (walk.all_have_keys or not rules.keys_required)
+        and not header.attributes & LOG_APPEND_TIME_FLAG
+        and header.max_timestamp == max(newest, NO_TIMESTAMP)
+        and now_ms - rules.timestamp_before_max_ms <= oldest
+        and newest <= now_ms + rules.timestamp_after_max_ms
+    )
+
+
 def _rewritten(
     batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
 ) -> Steps[tuple[BatchHeader, Buffer] | None]:
@@ -209,10 +299,18 @@ def _rewritten(
     records = yield from decompressed(batch, header)
     if header.codec == LZ4 and rules.checks_every_record:
         _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
-    oldest, newest, is_numbered = yield from _validate_records(records, header, rules, now_ms)
-    repaired = _with_max_timestamp(batch, header, newest)
+    walk = yield from walk_in_steps(records, header)
+    oldest = timestamp_of(header, walk.min_timestamp_delta)
+    newest = timestamp_of(header, walk.max_timestamp_delta)
+    allowed = range(now_ms - rules.timestamp_before_max_ms, min(now_ms + rules.timestamp_after_max_ms, TIMESTAMP_BOUND_NONE) + 1)
+    is_in_time = rules.timestamp_type is TimestampType.LOG_APPEND_TIME or (oldest in allowed and newest in allowed)
+    lacks_keys = rules.keys_required and not walk.all_have_keys
+    if lacks_keys or not is_in_time or header.attributes & LOG_APPEND_TIME_FLAG:
+        yield from _validate_each_record(records, header, rules, allowed)
+    # With LogAppendTime no limit applies, so the newest may not fit a header. The append replaces it anyway.
+    repaired = _with_max_timestamp(batch, header, min(max(newest, NO_TIMESTAMP), TIMESTAMP_BOUND_NONE))
     if rules.compression is None or rules.compression.codec == header.codec:
-        if not is_numbered and header.codec != NONE:  # Kafka 4.3 does not look at them in an uncompressed batch.
+        if not walk.is_numbered and header.codec != NONE:  # Kafka 4.3 does not look at them in an uncompressed batch.
             raise InvalidRecord("the offset deltas in a compressed batch must count up from 0")
         return repaired
     if oldest < NO_TIMESTAMP:
@@ -221,7 +319,7 @@ def _rewritten(
     if (header.producer_epoch == NO_PRODUCER_EPOCH or header.base_sequence < 0) if has_producer else header.is_transactional:
         raise InvalidRecord("a batch that lacks its producer's id, epoch or sequence number cannot be converted")
     header = repaired[0] if repaired else header
-    if not is_numbered or next(iter(read_records(records, header))).timestamp != header.base_timestamp:
+    if not walk.is_numbered or walk.first_timestamp_delta != 0:
         header, records = yield from renumber(records, header)
     return (yield from convert(records, header, rules.compression, rules.max_message_bytes))
 
@@ -263,7 +361,7 @@ def _with_max_timestamp(batch: Buffer, header: BatchHeader, max_timestamp: int) 
 def _must_decode(header: BatchHeader, rules: ValidationRules, now_ms: int, margin_ms: int) -> bool:
     if rules.checks_every_record or rules.keys_required or header.attributes & LOG_APPEND_TIME_FLAG:
         return True
-    if rules.compression is not None and rules.compression.codec != header.codec:
+    if _is_converted(header, rules):
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
         return False
@@ -273,25 +371,19 @@ def _must_decode(header: BatchHeader, rules: ValidationRules, now_ms: int, margi
     return header.max_timestamp < header.base_timestamp or not -margin_ms <= header.max_timestamp - now_ms <= margin_ms
 
 
-def _validate_records(
-    records: bytes | memoryview, header: BatchHeader, rules: ValidationRules, now_ms: int
-) -> Steps[tuple[int, int, bool]]:
-    """Check each record. Return the smallest and the largest timestamp, both with -1 among them, and `Scanned.is_numbered`.
+def _validate_each_record(
+    records: bytes | memoryview, header: BatchHeader, rules: ValidationRules, allowed: range
+) -> Steps[None]:
+    """Find the records that break the topic's rules. `allowed` is the range of valid timestamps.
 
     Raises KafkaError: INVALID_TIMESTAMP if a record is rejected for its timestamp, otherwise INVALID_RECORD.
     """
-    oldest = newest = NO_TIMESTAMP
-    allowed = range(now_ms - rules.timestamp_before_max_ms, min(now_ms + rules.timestamp_after_max_ms, TIMESTAMP_BOUND_NONE) + 1)
     errors: list[RecordError] = []
-    code, rejected, is_numbered = ErrorCode.INVALID_RECORD, 0, True
+    code = ErrorCode.INVALID_RECORD
+    rejected = 0
     for scanned in scan_records(records, header):
         if scanned.first:
             yield
-        low, high = min(scanned.timestamps), max(scanned.timestamps)
-        oldest, newest, is_numbered = min(oldest, low), max(newest, high), is_numbered and scanned.is_numbered
-        is_in_time = allowed.start <= low and high < allowed.stop and not header.attributes & LOG_APPEND_TIME_FLAG
-        if is_in_time and not (rules.keys_required and scanned.keyless):
-            continue
         for its_code, error in _rejected(scanned, header, rules, allowed):
             code = its_code if its_code is ErrorCode.INVALID_TIMESTAMP else code
             rejected += 1
@@ -300,8 +392,6 @@ def _validate_records(
     if errors:
         what = "an invalid timestamp" if code is ErrorCode.INVALID_TIMESTAMP else errors[0].message
         raise RecordValidationError(code, f"{rejected} records were rejected due to {what}", errors)
-    # With LogAppendTime no limit applies, so the largest may not fit a header. The append replaces it anyway.
-    return oldest, min(newest, TIMESTAMP_BOUND_NONE), is_numbered
 
 
 def _rejected(

@@ -173,10 +173,17 @@ class ReplicaManager:
         )
 
     def append(
-        self, partition: Partition, batch: Buffer, required_acks: int, guard: VerificationGuard | None = None
+        self,
+        partition: Partition,
+        batch: Buffer,
+        required_acks: int,
+        guard: VerificationGuard | None = None,
+        *,
+        is_checked: bool = False,
     ) -> AppendInfo:
         """Append a client's batch, or raise KafkaError. Use `when_committed` to wait for its replication."""
-        info = partition.append(batch, required_acks, self._clock.monotonic_ms(), self._clock.wall_ms(), guard)
+        now_ms = self._clock.monotonic_ms()
+        info = partition.append(batch, required_acks, now_ms, self._clock.wall_ms(), guard, is_checked=is_checked)
         return self._appended(partition, info, len(batch))
 
     def append_own(self, partition: Partition, batch: Buffer, guard: VerificationGuard | None = None) -> AppendInfo:

@@ -246,11 +246,18 @@ class Partition:
     # Appending.
 
     def append(
-        self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int, guard: VerificationGuard | None = None
+        self,
+        batch: Buffer,
+        required_acks: int,
+        now_ms: int,
+        wall_ms: int,
+        guard: VerificationGuard | None = None,
+        *,
+        is_checked: bool = False,
     ) -> AppendInfo:
         """Append a client's batch. Raises KafkaError if it is refused. `now_ms` is monotonic; `wall_ms` is for timestamps."""
         self._check_acks(required_acks)
-        info = self.log.append_as_leader(batch, self.leader_epoch, wall_ms, guard)
+        info = self.log.append_as_leader(batch, self.leader_epoch, wall_ms, guard, is_checked)
         self.advance(now_ms)
         return info
 

@@ -1,6 +1,6 @@
 """Tests that requests which decode many records neither block other clients nor get reordered within their connection.
 
-Such requests (Produce to a compacted topic, ListOffsets by time) run in steps in a small pool of decoders.
+Such requests (Produce, ListOffsets by time) run in steps. Those that may decompress do so in a small pool of decoders.
 
 At most `DECODING_REQUESTS_MAX` run at once. `acceptor.budget` accounts for the memory of requests in progress. `batch(*values)`
 builds a record batch with the timestamps 1000, 1001, and so on. `list_offsets(*timestamps)` builds a request for the partitions
@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 from tinykraft.clock.slices import STEPS_PER_TURN, finish
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
-from tinykraft.log.validation import RECORD_ERRORS_MAX
+from tinykraft.log.validation import QUICK_RECORDS_MAX, RECORD_ERRORS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from tinykraft_wire.protocol.messages.produce import ProduceResponse
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceResponse
 from tinykraft_wire.record.batch import TimestampType, read_header, stamp
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.compression import ZSTD
@@ -26,15 +26,18 @@ from ..handlers.test_list_offsets import request as list_offsets
 from ..wire import Client, frame
 from ..world import Node, batch, produce_request, running
 
+pytestmark = pytest.mark.usefixtures("each_form")
 # Enough records for three iterations of the event loop.
 MANY = 3 * STEPS_PER_TURN * RECORDS_PER_STEP
 LARGE = batch(*[b"v"] * MANY)
+COMPRESSED = batch(*[b"v"] * MANY, codec=ZSTD)
 WITHOUT_KEYS = build_batch([Record(0, 1000, None, b"v")] * MANY, codec=ZSTD)
 
 
 @pytest.fixture(autouse=True)
 def topics(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.log.record_scan.SCANNED_PER_STEP", RECORDS_PER_STEP)  # Keeps the batches small.
+    monkeypatch.setattr("tinykraft.log.validation.SCANNED_PER_STEP", RECORDS_PER_STEP)
     node.topic("compacted", cleanup_policy="compact")
     node.topic("t")
 
@@ -69,9 +72,39 @@ def test_a_small_batch_overtakes_that_of_another_connection_but_not_of_its_own(n
 
 
 def test_only_a_few_requests_decode_at_a_time(node: Node) -> None:
-    slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
-    assert answers(producer(node, batch(b"waits", codec=ZSTD)))[0].base_offset >= MANY
+    slow = [producer(node, COMPRESSED) for _ in range(DECODING_REQUESTS_MAX)]
+    assert answers(producer(node, batch(*[b"waits"] * (QUICK_RECORDS_MAX + 1), codec=ZSTD)))[0].base_offset >= MANY
     assert all(answers(client)[0].error_code == ErrorCode.NONE for client in slow)
+
+
+@pytest.mark.parametrize("records", [batch(b"v", codec=ZSTD), batch(*[b"v"] * 2 * RECORDS_PER_STEP)], ids=["small", "plain"])
+def test_an_ordinary_batch_does_not_wait_for_the_decoders(node: Node, records: bytes) -> None:
+    for _ in range(DECODING_REQUESTS_MAX):
+        producer(node, COMPRESSED)
+    assert answers(producer(node, records))[0].base_offset == 0
+
+
+def test_all_connections_share_the_budget_of_a_turn(node: Node) -> None:
+    node.pass_time(1)
+    records = batch(*[b"v"] * 5 * RECORDS_PER_STEP)  # With the cost of the batch itself, five steps besides the free one.
+    clients = [producer(node, records) for _ in range(8)]
+    assert sum(len(client.correlation_ids) for client in clients) == STEPS_PER_TURN // 5
+    assert [answers(client)[0].error_code for client in clients] == [ErrorCode.NONE] * 8
+
+
+@pytest.mark.parametrize("count", [80, 200], ids=["small batches", "larger batches"])
+def test_a_request_of_many_batches_yields(node: Node, count: int) -> None:
+    partitions = 30
+    node.topic("wide", partitions)
+    node.pass_time(1)  # The logs are opened in steps too.
+    records = build_batch([(None, b"v")] * count, 1000)
+    request = produce_request("wide", records)
+    request.topic_data[0].partition_data = [PartitionProduceData(index=index, records=records) for index in range(partitions)]
+    client = Client(node)
+    client.feed(frame(request, 9))
+    assert client.correlation_ids == []
+    answers(client)
+    assert [node.partition("wide", index).log.log_end_offset for index in range(partitions)] == [count] * partitions
 
 
 def test_the_end_of_the_stream_is_not_read_before_the_append(node: Node) -> None:
@@ -156,7 +189,7 @@ def test_searches_end_when_their_clients_leave(node: Node) -> None:
 def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.produce("t", b"v")
     with monkeypatch.context() as patched:
-        patched.setattr("tinykraft.log.reader.decoded", None)  # calling it now raises a TypeError
+        patched.setattr("tinykraft.log.reader.decompressed", None)  # calling it now raises a TypeError
         for _ in range(DECODING_REQUESTS_MAX):
             assert node.ask(list_offsets(0)).topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert found(node, 0) == (1000, 0, 0)
@@ -174,7 +207,7 @@ def test_search_waits_for_records_that_are_not_in_the_page_cache(node: Node) -> 
 
 
 def test_a_request_for_many_partitions_does_not_wait_for_the_decoders(node: Node) -> None:
-    slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
+    slow = [producer(node, COMPRESSED) for _ in range(DECODING_REQUESTS_MAX)]
     asked = node.send(MetadataRequest(topics=[MetadataRequestTopic(name="t")] * 1000), 9)
     node.until(lambda: bool(asked.answers))
     assert [client.correlation_ids for client in slow] == [[]] * DECODING_REQUESTS_MAX

@@ -25,7 +25,7 @@ def send(node: Node, sequence: int, producer_id: int = 7) -> ErrorCode:
 def send_refused(node: Node, code: ErrorCode, *sequences: int) -> None:
     """Send these sequence numbers while every append fails with `code`."""
 
-    def refuse(*_: object) -> None:
+    def refuse(*arguments: object, **options: object) -> None:
         raise KafkaError(code, "for now")
 
     with pytest.MonkeyPatch.context() as patch:

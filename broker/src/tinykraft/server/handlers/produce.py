@@ -3,7 +3,7 @@
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
-A request with many batches, or with records to check or convert (`log.validation`), is handled in steps: `handle` returns a
+A request with many batches, or with many records to check (`log.validation`), is handled in steps: `handle` returns a
 generator, which yields to the event loop between batches. A batch's "admission" is a decision made before its append: the error
 that rejects it, or the token that shows that its transaction was verified. Admissions are keyed by `id(PartitionProduceData)`.
 A transaction's first batch in a partition waits for the coordinator (`producing.admission`), which pauses its connection.
@@ -27,15 +27,16 @@ from tinykraft_wire.protocol.messages.produce import (
     TopicProduceResponse,
 )
 from tinykraft_wire.record.batch import CODEC_MASK, MAGIC, MAGIC_POSITION, TRANSACTIONAL_FLAG, Buffer, peek_attributes
-from tinykraft_wire.record.compression import ZSTD
+from tinykraft_wire.record.compression import NONE, ZSTD
 
 from tinykraft.authorizer.port import WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.clock.slices import Steps
 from tinykraft.log.validation import (
     SMALL_BATCH_BYTES,
+    QuickCheck,
     RecordValidationError,
     ValidationRules,
-    check_ahead,
+    check_in_steps,
     needs_check_ahead,
     only_batch,
     sent_codec,
@@ -58,6 +59,8 @@ from tinykraft.server.services import (
 )
 
 VALID_ACKS = (-1, 0, 1)
+# The append checks a small batch. A request with more bytes than this in small batches is handled in steps.
+SMALL_BYTES_AT_ONCE = 16 * SMALL_BATCH_BYTES
 # The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
 Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request version with each feature
@@ -91,8 +94,8 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
     if _is_light(request):
         return appends.at_once()
     waiting = _admit(admissions, request, context, broker) if has_transactional_batch(request) else None
-    unchecked = _find_unchecked(request, context, broker)
-    if not (waiting or unchecked) and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
+    unchecked = appends.check_quickly()
+    if not (waiting or unchecked or _has_many_batches(request)):
         return appends.at_once()
     steps = appends.in_steps(unchecked)
     # Copy the batches, because they are views of a buffer that the next read of any connection overwrites.
@@ -100,7 +103,8 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = bytes(data.records)
-    context.decodes = bool(unchecked)  # limits how many requests hold decompressed records at the same time
+            if id(data) in unchecked and _uses_codec(data, unchecked[id(data)]):
+                context.decodes = True  # This limits how many requests hold decompressed records at the same time.
     if waiting is None:
         return steps
     waiting.steps = steps  # the connection runs them once the transaction coordinator has responded
@@ -109,16 +113,29 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
 
 def _is_light(request: ProduceRequest) -> bool:
     """Whether the request has only a few small batches, none of them compressed or transactional, and so needs no steps."""
-    count = 0
+    count = size = 0
     for topic in request.topic_data:
         for data in topic.partition_data:
             count += 1
             records: Buffer = data.records or b""  # type: ignore[assignment]
-            if count > PARTITIONS_AT_ONCE or len(records) > SMALL_BATCH_BYTES:
+            size += len(records)
+            if count > PARTITIONS_AT_ONCE or size > SMALL_BYTES_AT_ONCE or len(records) > SMALL_BATCH_BYTES:
                 return False
             if peek_attributes(records) & (CODEC_MASK | TRANSACTIONAL_FLAG):
                 return False
     return True
+
+
+def _has_many_batches(request: ProduceRequest) -> bool:
+    """Whether the appends would take too long for one step."""
+    sizes = [len(data.records or b"") for topic in request.topic_data for data in topic.partition_data]
+    small_bytes = sum(size for size in sizes if size <= SMALL_BATCH_BYTES)
+    return len(sizes) > PARTITIONS_AT_ONCE or small_bytes > SMALL_BYTES_AT_ONCE
+
+
+def _uses_codec(data: PartitionProduceData, rules: ValidationRules) -> bool:
+    """Whether checking the batch may decompress or compress it, and so need much more memory than the request."""
+    return sent_codec(cast("Buffer", data.records)) != NONE or rules.compression is not None
 
 
 def _charge_quota(context: RequestContext, broker: BrokerServices) -> None:
@@ -165,18 +182,6 @@ def _admit(admissions: Admissions, request: ProduceRequest, context: RequestCont
     return None if waiting.is_over else waiting
 
 
-def _find_unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Unchecked:
-    now_ms = broker.clock.wall_ms()
-    found = {}
-    for topic in request.topic_data:
-        name = _name_of(topic, context, broker)
-        for data in topic.partition_data:
-            partition = broker.replicas.partitions.get((name, data.index)) if name is not None else None
-            if partition and data.records and needs_check_ahead(cast("Buffer", data.records), partition.log.rules, now_ms):
-                found[id(data)] = partition.log.rules
-    return found
-
-
 def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerServices) -> str | None:
     """Return the topic's name, or None for an unknown topic id."""
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
@@ -185,16 +190,36 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
 class _Appends:
     """Appends the batches of one request, and responds when each is committed (with acks=1: fsynced) or has failed."""
 
-    __slots__ = ("_admissions", "_broker", "_context", "_leaders", "_pending", "_request", "_responses")
+    __slots__ = ("_admissions", "_broker", "_checked", "_context", "_leaders", "_pending", "_request", "_responses")
 
     def __init__(self, request: ProduceRequest, context: RequestContext, broker: BrokerServices, admissions: Admissions) -> None:
         self._request = request
         self._context = context
         self._broker = broker
         self._admissions = admissions
+        self._checked: set[int] = set()  # The batches that are valid as they are, by the `id` of their part of the request.
         self._responses: list[TopicProduceResponse] = []
         self._leaders: list[int] = []  # the ids of the current leaders, for NOT_LEADER_OR_FOLLOWER errors
         self._pending = 1  # the batches that wait, plus one until all are appended
+
+    def check_quickly(self) -> Unchecked:
+        """Check the batches that this turn of the event loop has time for, and return those that need steps."""
+        broker = self._broker
+        now_ms = broker.clock.wall_ms()
+        quick_check = QuickCheck(broker.slices.take_step)
+        unchecked = {}
+        for topic in self._request.topic_data:
+            name = _name_of(topic, self._context, broker)
+            for data in topic.partition_data:
+                partition = broker.replicas.partitions.get((name, data.index)) if name is not None else None
+                batch: Buffer = data.records or b""  # type: ignore[assignment]
+                if partition is None or not needs_check_ahead(batch, partition.log.rules, now_ms):
+                    continue
+                if quick_check.passes(batch, partition.log.rules, now_ms):
+                    self._checked.add(id(data))
+                else:
+                    unchecked[id(data)] = partition.log.rules
+        return unchecked
 
     def at_once(self) -> Reply:
         for topic in self._request.topic_data:
@@ -213,9 +238,16 @@ class _Appends:
                     yield
                 count += 1
                 if rules is not None:
-                    data.records = yield from check_ahead(cast("Buffer", data.records), rules, self._broker.clock.wall_ms())
+                    yield from self._check_in_steps(data, rules)
                 self._append(topic, data)
         return self._reply()
+
+    def _check_in_steps(self, data: PartitionProduceData, rules: ValidationRules) -> Steps[None]:
+        replacement = yield from check_in_steps(cast("Buffer", data.records), rules, self._broker.clock.wall_ms())
+        if replacement is None:
+            self._checked.add(id(data))
+        else:
+            data.records = replacement
 
     def _append(self, topic: TopicProduceData, data: PartitionProduceData) -> None:
         """Append one batch, add its result to the last topic of the response, and wait for the batch if `acks` requires it."""
@@ -232,7 +264,7 @@ class _Appends:
             if request.acks not in VALID_ACKS and broker.leader_of(name or "", data.index) != (-1, -1):  # The partition exists.
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={request.acks} is not one of -1, 0, 1")
             partition = _find(name, data, self._context, broker)
-            info = broker.replicas.append(partition, batch, request.acks, admission)
+            info = broker.replicas.append(partition, batch, request.acks, admission, is_checked=id(data) in self._checked)
         except KafkaError as refusal:
             # Kafka checks the format first. Doing so only after a refusal gives the same error, and costs valid batches nothing.
             malformed = None if refusal.code in MISSING_OR_DENIED else _format_error(data, self._context.api_version)

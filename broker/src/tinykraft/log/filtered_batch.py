@@ -1,0 +1,83 @@
+"""Builds a batch from the records that compaction keeps of another one, by copying their bytes.
+
+The new batch has the old one's offsets, producer and codec. It also keeps the base timestamp, so the records' deltas stay valid.
+The exception is a new delete horizon, which is stored as the base timestamp (KIP-534): then each delta is encoded again.
+"""
+
+from typing import TYPE_CHECKING
+
+from tinykraft_wire.record.batch import DELETE_HORIZON_FLAG, HEADER_SIZE, LOG_OVERHEAD, NO_TIMESTAMP, BatchHeader, stamp
+from tinykraft_wire.record.compression import compress, compress_in_parts
+from tinykraft_wire.record.varint import write_varint
+
+from tinykraft.clock.slices import Steps
+from tinykraft.log.record_scan import TIMESTAMP_MIN, stored_records, timestamp_of
+
+if TYPE_CHECKING:
+    from tinykraft.log.record_walk import WalkedRecord
+
+# More than this is compressed in steps. That gives a slightly larger result, so it is not done for every batch.
+COMPRESSED_AT_ONCE_BYTES = 1 << 20
+
+
+class FilteredBatch:
+    """Collects some of the records of the batch with this `header`."""
+
+    def __init__(self, header: BatchHeader) -> None:
+        self.count = 0
+        self.has_tombstones = False
+        self._header = header
+        self._payload = bytearray()
+        self._max_timestamp_delta = TIMESTAMP_MIN
+
+    def add(self, payload: bytes | memoryview, records: list["WalkedRecord"]) -> None:
+        """Copy these records from the original batch's decompressed payload."""
+        self.count += len(records)
+        for record in records:
+            self._payload += payload[record.start : record.end]
+            if record.is_tombstone:
+                self.has_tombstones = True
+            if record.timestamp_delta > self._max_timestamp_delta:  # noqa: PLR1730 - A call of `max` takes much longer.
+                self._max_timestamp_delta = record.timestamp_delta
+
+    def build(self, delete_horizon_ms: int | None) -> Steps[bytes]:
+        """Return the batch, which must have a record, with this delete horizon or with none."""
+        header = self._header._replace(records_count=self.count, attributes=self._header.attributes & ~DELETE_HORIZON_FLAG)
+        max_timestamp = max(timestamp_of(header, self._max_timestamp_delta), NO_TIMESTAMP)
+        payload = self._payload
+        if delete_horizon_ms is not None:
+            if delete_horizon_ms != header.base_timestamp:
+                payload = yield from _with_base_timestamp(memoryview(payload), header, delete_horizon_ms)
+            header = header._replace(attributes=header.attributes | DELETE_HORIZON_FLAG, base_timestamp=delete_horizon_ms)
+        batch = bytearray(HEADER_SIZE)  # Room for the header, which `stamp` fills in, with a new checksum.
+        if len(payload) <= COMPRESSED_AT_ONCE_BYTES:
+            batch += compress(header.codec, payload)
+        else:
+            for part in compress_in_parts(header.codec, payload):
+                batch += part
+                yield
+        header = header._replace(batch_length=len(batch) - LOG_OVERHEAD)
+        _, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
+        return b"".join(parts)
+
+
+def _with_base_timestamp(payload: memoryview, header: BatchHeader, base_timestamp: int) -> Steps[bytearray]:
+    """Return the same records with timestamp deltas from another base."""
+    result = bytearray()
+    old_delta = None
+    first_fields = bytearray()  # The attributes and the new delta. Consecutive records usually have the same.
+    for step, records in enumerate(stored_records(payload, header)):
+        if step:
+            yield
+        for record in records:
+            if record.timestamp_delta != old_delta:
+                old_delta = record.timestamp_delta
+                # A negative timestamp can be too far from the latest possible horizon for 64 bits.
+                new_delta = max(timestamp_of(header, old_delta) - base_timestamp, TIMESTAMP_MIN)
+                first_fields = bytearray(1)
+                write_varint(first_fields, new_delta)
+            other_fields = payload[record.after_timestamp : record.end]
+            write_varint(result, len(first_fields) + len(other_fields))
+            result += first_fields
+            result += other_fields
+    return result
