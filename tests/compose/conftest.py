@@ -43,7 +43,10 @@ class Project:
 
     @property
     def environment(self) -> dict[str, str]:
-        return {**os.environ, **NO_LIMITS, **{name: str(port) for name, port in self.ports.items()}}
+        environment = {**os.environ, **NO_LIMITS, **{name: str(port) for name, port in self.ports.items()}}
+        if self.root == ROOT:
+            environment["COMPOSE_ENV_FILES"] = os.devnull  # The checkout's .env has the settings of the user's own board.
+        return environment
 
     def run(self, *arguments: str) -> str:
         """Run a Compose command and return its output. On failure, raise AssertionError with the end of the containers' logs."""

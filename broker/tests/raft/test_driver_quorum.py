@@ -446,13 +446,16 @@ def test_listener_may_call_the_driver_from_its_callback() -> None:
     quorum.start()
     leader = quorum.leader
     follower = quorum.followers()[0]
+    probed = []
 
     def probe(values: object, last_offset: int) -> None:
         follower.driver.node_down(leader.node_id)
+        probed.append(last_offset)
 
     follower.listener.handle_commit = probe  # type: ignore[method-assign]
     leader.append("a")
     quorum.settle(100)
+    assert probed
     assert follower.driver.core.next_deadline() is not None
     quorum.settle(500)
     assert quorum.leader is leader
