@@ -4,6 +4,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+ctypedef const unsigned char[::1] Bytes
 cdef int64_t _BYTES_PER_WORK
 
 
@@ -17,20 +18,21 @@ cdef class WalkedRecord:
 @cython.final
 cdef class RecordWalk:
     cdef object _payload
-    cdef const unsigned char[::1] _bytes
-    cdef list _records
-    cdef int64_t _count, _position, _work_left, _timestamp_delta, _timestamp_byte
+    cdef Bytes _bytes
+    cdef int64_t _count, _position, _pause_index, _timestamp_delta, _timestamp_byte
     cdef readonly int64_t index, first_timestamp_delta, min_timestamp_delta, max_timestamp_delta
     cdef readonly bint is_done, all_have_keys, is_numbered
 
+    @cython.locals(work_left=int64_t)
     cpdef int64_t advance(self, int64_t work_max, list records)
 
-    @cython.locals(record=WalkedRecord, start=int64_t, at=int64_t, end=int64_t, raw_length=int64_t)
-    cdef _read_records(self)
+    @cython.locals(data=Bytes, record=WalkedRecord, next_index=int64_t, start=int64_t, at=int64_t, end=int64_t,
+                   raw_length=int64_t, second_byte=int64_t)
+    cdef _read_records(self, list records)
 
-    @cython.locals(after_timestamp=int64_t, key_start=int64_t, key_end=int64_t,
-                   raw_offset_delta=int64_t, raw_key_length=int64_t, raw_value_length=int64_t)
-    cdef int64_t _read_fields(self, int64_t at, WalkedRecord record)
+    @cython.locals(after_timestamp=int64_t, raw_offset_delta=int64_t, raw_key_length=int64_t, raw_value_length=int64_t,
+                   second_byte=int64_t)
+    cdef inline int64_t _read_fields(self, Bytes data, int64_t at, WalkedRecord record)
 
     @cython.locals(byte=int64_t, is_negative=int64_t, delta=int64_t, bits=int64_t)
     cdef int64_t _read_timestamp(self, int64_t at)

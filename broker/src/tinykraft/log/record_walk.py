@@ -43,11 +43,10 @@ class RecordWalk:
         self._bytes = payload  # The same object. The compiled form indexes this one directly, and slices the other.
         self._count = count
         self._position = 0
-        self._work_left = 0
+        self._pause_index = 0  # Where `advance` returns. Any work besides the records themselves lowers it.
         # The last record's timestamp delta, and its encoding if that is one byte (otherwise -1).
         self._timestamp_delta = 0
         self._timestamp_byte = -1
-        self._records: list[WalkedRecord] | None = None
         self.index = 0  # That of the next record.
         self.is_done = False
         # What is known about the records so far.
@@ -64,10 +63,9 @@ class RecordWalk:
         """
         if self._count < 0:
             raise InvalidRecord(f"a record batch declares {self._count} records")
-        self._work_left = work_max
-        self._records = records
+        self._pause_index = self.index + work_max
         try:
-            self._read_records()
+            self._read_records(records)
         except IndexError:
             raise InvalidRecord(f"record {self.index} of {self._count} cannot be read: the batch ends before it does") from None
         except ValueError as error:
@@ -76,73 +74,78 @@ class RecordWalk:
         size = len(self._bytes)
         if self.is_done and self._position != size:
             raise InvalidRecord(f"the {self._count} declared records have {self._position} bytes, and the batch has {size}")
-        return work_max - self._work_left
+        work_left = self._pause_index - self.index
+        return work_max - work_left
 
-    def _read_records(self) -> None:
-        records = self._records
-        record = None
+    def _read_records(self, records: list[WalkedRecord] | None) -> None:
+        data = self._bytes
         start = self._position
-        while self.index < self._count and self._work_left > 0:
-            raw_length = self._bytes[start]
+        record = None
+        for next_index in range(self.index + 1, self._count + 1):
+            raw_length = data[start]
             if raw_length < 128:
                 at = start + 1
-            elif self._bytes[start + 1] < 128:
-                raw_length += 128 * self._bytes[start + 1] - 128
+            elif (second_byte := data[start + 1]) < 128:
+                raw_length += 128 * (second_byte - 1)  # Subtracting 1 takes the 128 off the first byte.
                 at = start + 2
             else:
                 raw_length, at = self._read_varint(start)
+
             if records is not None:
                 record = WalkedRecord()
-            end = self._read_fields(at, record)
+                record.key = None  # Unless `_read_fields` finds one.
+            end = self._read_fields(data, at, record)
             if raw_length != 2 * (end - at):
                 raise ValueError(f"its fields do not fill its declared length of {_signed(raw_length)} bytes")
             if records is not None and record is not None:
                 record.start = start
                 record.end = end
                 records.append(record)
-                self._work_left -= (end - start) // _BYTES_PER_WORK
+                self._pause_index -= (end - start) // _BYTES_PER_WORK
+
             start = end
-            self.index += 1
-            self._work_left -= 1
+            self.index = next_index
+            if next_index >= self._pause_index:
+                break
         self._position = start
 
-    def _read_fields(self, at: int, record: WalkedRecord | None) -> int:  # noqa: PLR0912 - The varints are read inline.
+    def _read_fields(self, data: bytes | memoryview, at: int, record: WalkedRecord | None) -> int:  # noqa: PLR0912
         """Read what follows a record's length, describe it in `record` if there is one, and return the position after it."""
         # The attributes are one unused byte. Most records were created in the same millisecond as the one before.
-        if self._bytes[at + 1] == self._timestamp_byte:
+        if data[at + 1] == self._timestamp_byte:
             at += 2
         else:
             at = self._read_timestamp(at + 1)
         after_timestamp = at
 
-        raw_offset_delta = self._bytes[at]
+        raw_offset_delta = data[at]
         if raw_offset_delta < 128:
             at += 1
-        elif self._bytes[at + 1] < 128:
-            raw_offset_delta += 128 * self._bytes[at + 1] - 128
+        elif (second_byte := data[at + 1]) < 128:
+            raw_offset_delta += 128 * (second_byte - 1)
             at += 2
         else:
             raw_offset_delta, at = self._read_varint(at)
         if raw_offset_delta != 2 * self.index:
             self.is_numbered = False
 
-        raw_key_length = self._bytes[at]
+        raw_key_length = data[at]
         if raw_key_length < 128:
             at += 1
         else:
             raw_key_length, at = self._read_length(at)
-        key_start = at
         if raw_key_length & 1:
             self.all_have_keys = False
         else:
+            if record is not None:
+                record.key = bytes(self._payload[at : at + (raw_key_length >> 1)])
             at += raw_key_length >> 1
-        key_end = at
 
-        raw_value_length = self._bytes[at]
+        raw_value_length = data[at]
         if raw_value_length < 128:
             at += 1
-        elif self._bytes[at + 1] < 128:
-            raw_value_length += 128 * self._bytes[at + 1] - 128
+        elif (second_byte := data[at + 1]) < 128:
+            raw_value_length += 128 * (second_byte - 1)
             at += 2
         else:
             raw_value_length, at = self._read_length(at)
@@ -153,9 +156,8 @@ class RecordWalk:
             record.timestamp_delta = self._timestamp_delta
             record.after_timestamp = after_timestamp
             record.offset_delta = _signed(raw_offset_delta)
-            record.key = None if raw_key_length & 1 else bytes(self._payload[key_start:key_end])
             record.is_tombstone = raw_value_length & 1 == 1
-        if self._bytes[at] == 0:
+        if data[at] == 0:  # The header count.
             return at + 1
         return self._skip_headers(at)
 
@@ -195,7 +197,7 @@ class RecordWalk:
         count = _signed(raw_count)
         if not 0 <= count <= HEADERS_MAX:
             raise ValueError(f"it declares {count} headers, and may have at most {HEADERS_MAX}")
-        self._work_left -= count
+        self._pause_index -= count
         for field in range(2 * count):  # Each header has a key and then a value.
             raw_length = self._bytes[at]
             if raw_length < 128:
