@@ -6,6 +6,7 @@ Each compression codec gets a topic of its name. `dump_log_problems` validates a
 """
 
 import random
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -46,6 +47,12 @@ def running(name: str, home: Path) -> Iterator[tuple[str, Path]]:
     else:
         with ApacheKafka(overrides=OVERRIDES) as kafka:
             yield kafka.bootstrap_servers, Path(kafka.data_directory())
+
+
+def create_topics(address: str) -> None:
+    admin = AdminClient({"bootstrap.servers": address})
+    for future in admin.create_topics([NewTopic(codec, 1, 1, config=TOPIC_CONFIG) for codec in CODECS]).values():
+        future.result(30)
 
 
 def value_of(number: int, key: int) -> bytes:
@@ -98,9 +105,7 @@ def last_values(found: Found) -> dict[bytes, bytes]:
 @pytest.mark.parametrize("name", soak_after(1, ["ours", "apache-kafka"]))
 def test_compaction_keeps_the_newest_value_of_each_key(name: str, tmp_path: Path) -> None:
     with running(name, tmp_path) as (address, data):
-        admin = AdminClient({"bootstrap.servers": address})
-        for future in admin.create_topics([NewTopic(codec, 1, 1, config=TOPIC_CONFIG) for codec in CODECS]).values():
-            future.result(30)
+        create_topics(address)
         for codec in CODECS:
             write(address, codec, range(ROUNDS))
         expected = {b"%d" % key: value_of(ROUNDS - 1, key) for key in range(1, KEYS, 2)}  # The last round deletes the even keys.
@@ -114,3 +119,34 @@ def test_compaction_keeps_the_newest_value_of_each_key(name: str, tmp_path: Path
         offsets = str([offset for offset, _, _ in read(address, CODECS[0])])
         assert read_by_java(address, CODECS[0]) == [offsets, "true", offsets, "done"]
     assert dump_log_problems(data, compacted=CODECS) == []
+
+
+@pytest.mark.soak
+def test_apache_kafka_recovers_our_compacted_segments_and_compacts_them_again(tmp_path: Path) -> None:
+    expected = {}
+    with running("ours", tmp_path) as (address, data):
+        create_topics(address)
+        for codec in CODECS:
+            write(address, codec, range(ROUNDS))
+            wait_until(lambda codec=codec: len(read(address, codec)) <= ROUNDS * KEYS / 2, f"{codec} to be compacted")
+            expected[codec] = last_values(read(address, codec))
+    with ApacheKafka(overrides=OVERRIDES) as kafka:
+        address = kafka.bootstrap_servers
+        create_topics(address)
+        assert [read(address, codec) for codec in CODECS] == [[]] * len(CODECS)  # So the partitions' directories exist.
+        kafka.kill()
+        for codec in CODECS:
+            for segment in (data / f"{codec}-0").glob("*.log"):
+                shutil.copy(segment, kafka.data_directory() / f"{codec}-0")
+        kafka.start()
+        kafka.wait_ready()
+        for codec in CODECS:
+            assert last_values(read(address, codec)) == expected[codec]
+            write(address, codec, range(ROUNDS))  # This replaces every key, so Kafka's cleaner must read all our records.
+
+            def old_records(codec: str = codec) -> int:
+                return sum(offset < ROUNDS * (KEYS + 1) for offset, _, _ in read(address, codec))
+
+            # The last rounds are in the active segment, so their unique keys have not replaced anything yet.
+            wait_until(lambda: old_records() < ROUNDS / 2, f"Kafka to compact {codec}")
+            assert last_values(read(address, codec)) == expected[codec]

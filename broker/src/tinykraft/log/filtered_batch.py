@@ -7,7 +7,7 @@ The exception is a new delete horizon, which is stored as the base timestamp (KI
 from typing import TYPE_CHECKING
 
 from tinykraft_wire.record.batch import DELETE_HORIZON_FLAG, HEADER_SIZE, LOG_OVERHEAD, NO_TIMESTAMP, BatchHeader, stamp
-from tinykraft_wire.record.compression import compress, compress_in_parts
+from tinykraft_wire.record.compression import LZ4, compress_in_parts
 from tinykraft_wire.record.varint import write_varint
 
 from tinykraft.clock.slices import Steps
@@ -16,8 +16,8 @@ from tinykraft.log.record_scan import TIMESTAMP_MIN, stored_records, timestamp_o
 if TYPE_CHECKING:
     from tinykraft.log.record_walk import WalkedRecord
 
-# More than this is compressed in steps. That gives a slightly larger result, so it is not done for every batch.
-COMPRESSED_AT_ONCE_BYTES = 1 << 20
+# Kafka's cleaner also uses lz4's fast mode. Our library's default level takes six times as long.
+LZ4_FAST_LEVEL = 1
 
 
 class FilteredBatch:
@@ -50,12 +50,11 @@ class FilteredBatch:
                 payload = yield from _with_base_timestamp(memoryview(payload), header, delete_horizon_ms)
             header = header._replace(attributes=header.attributes | DELETE_HORIZON_FLAG, base_timestamp=delete_horizon_ms)
         batch = bytearray(HEADER_SIZE)  # Room for the header, which `stamp` fills in, with a new checksum.
-        if len(payload) <= COMPRESSED_AT_ONCE_BYTES:
-            batch += compress(header.codec, payload)
-        else:
-            for part in compress_in_parts(header.codec, payload):
-                batch += part
+        level = LZ4_FAST_LEVEL if header.codec == LZ4 else None
+        for step, part in enumerate(compress_in_parts(header.codec, payload, level)):
+            if step:
                 yield
+            batch += part
         header = header._replace(batch_length=len(batch) - LOG_OVERHEAD)
         _, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
         return b"".join(parts)
