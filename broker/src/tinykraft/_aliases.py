@@ -234,6 +234,7 @@ ALIASES = {
     "tinykraft.log.recovery:drop_snapshots_before": "tinykraft.log.producer_recovery:drop_snapshots_before",
     "tinykraft.log.recovery:load_producers": "tinykraft.log.producer_recovery:load_producers",
     "tinykraft.node.broker:topic_id_of": "tinykraft._retired:topic_id_of",
+    "tinykraft.node.fault_handler:CONNECTIONS": "tinykraft._retired:CONNECTIONS",
     "tinykraft.node.offsets_log": "tinykraft.node.coordinator_log",
     "tinykraft.node.offsets_log:NodeOffsetsLog": "tinykraft._retired:NodeOffsetsLog",
     "tinykraft.node.upkeep:PRODUCER_EXPIRATION_CHECK_MS": "tinykraft._retired:PRODUCER_EXPIRATION_CHECK_MS",

@@ -24,6 +24,8 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
+from tinykraft.server.connections.connection import Connection
+from tinykraft.server.metrics_listener import MetricsConnection
 from tinykraft.server.services import Controller
 from tinykraft.storage.port import Storage
 
@@ -36,6 +38,7 @@ SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or
 SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
 PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.check.interval.ms.
 LATE_SHARE_MAX = 0.05  # The share of retention.ms by which a segment was kept longer, to save reading it.
+CONNECTIONS = (Connection, MetricsConnection)  # The protocols in which a bug affects only one client.
 Appended = tuple[Partition, AppendInfo]  # Where a batch was appended.
 
 

@@ -266,7 +266,6 @@ IO_MODULES_AT_START = {
     "tinykraft.server.fetching",
     "tinykraft.server.fetching.fetch_sessions",
     "tinykraft.server.local",
-    "tinykraft.server.metrics_listener",
     "tinykraft.server.missing",
     "tinykraft.server.producing",
     "tinykraft.server.producing.lately_fenced",

@@ -11,14 +11,9 @@ from collections.abc import Callable
 from pathlib import PurePath
 from typing import Any
 
-from tinykraft.server.connections.connection import Connection
-from tinykraft.server.metrics_listener import MetricsConnection
-
 log = logging.getLogger("tinykraft.node")
 # The keys of asyncio's error context that indicate a failed socket operation.
 SOCKETS = {"transport", "socket"}
-# A bug in one of these protocols affects only its client.
-CONNECTIONS = (Connection, MetricsConnection)
 PACKAGE = PurePath(__file__).parent.parent
 
 
@@ -31,9 +26,10 @@ class FaultHandler:
 
     def __call__(self, loop: object, context: dict[str, Any]) -> None:
         error = context.get("exception")
+        serves_one_client = getattr(context.get("protocol"), "SERVES_ONE_CLIENT", False)
         if error is None:
             log.error("error in the event loop: %s", context["message"])
-        elif isinstance(context.get("protocol"), CONNECTIONS) or (isinstance(error, OSError) and context.keys() & SOCKETS):
+        elif serves_one_client or (isinstance(error, OSError) and context.keys() & SOCKETS):
             # The loop has closed the connection, or accepts again in a moment; others are not affected.
             log.error("connection failed: %s", context["message"], exc_info=error)
         else:

@@ -65,6 +65,8 @@ class MetricsListener:
 class MetricsConnection(asyncio.BufferedProtocol):
     """Reads one HTTP request, writes the response and closes the connection."""
 
+    SERVES_ONE_CLIENT = True  # So a bug here does not stop the node (`node.fault_handler`).
+
     def __init__(self, listener: MetricsListener) -> None:
         self._listener = listener
         self._buffer = bytearray(REQUEST_BYTES_MAX)

@@ -74,6 +74,8 @@ class Server(Protocol):
 class Connection(asyncio.BufferedProtocol):
     """One client connection: it decides when requests run, when responses are sent, and when reading pauses."""
 
+    SERVES_ONE_CLIENT = True  # So a bug here does not stop the node (`node.fault_handler`).
+
     def __init__(self, acceptor: Server, listener_name: str, listener_kind: str, sasl: "SaslListener | None" = None) -> None:
         self._acceptor = acceptor
         self.listener_name = listener_name

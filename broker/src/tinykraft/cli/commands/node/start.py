@@ -14,7 +14,6 @@ import re
 import socket
 import sys
 
-from tinykraft.cli.commands.node.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError, sources
@@ -100,7 +99,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
-        check_bootstrap_server(config)  # Finds out whether the node joins a quorum, or only names itself.
+        _check_bootstrap_server(config)
         find_host_name(config)
         _read_jaas_file(config)
         for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths(windows=os.name == "nt")]:
@@ -124,6 +123,14 @@ def find_host_name(config: BrokerConfig) -> None:
     quorum = [voter.host for voter in config.voters] or [host for host, _ in config.quorum_bootstrap_servers]
     if not all(map(is_loopback, quorum)) and any(endpoint.host in sources.ANY_HOST for endpoint in config.advertised.values()):
         config.host_name = socket.getfqdn()
+
+
+def _check_bootstrap_server(config: BrokerConfig) -> None:
+    """Find out whether the node really joins a quorum, or only names itself."""
+    if config.joins_quorum:
+        from tinykraft.cli.commands.node.bootstrap_server import check_bootstrap_server  # noqa: PLC0415 - few nodes need it
+
+        check_bootstrap_server(config)
 
 
 def _read_jaas_file(config: BrokerConfig) -> None:
