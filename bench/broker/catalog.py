@@ -29,7 +29,7 @@ from bench.broker import (
 )
 from bench.broker import measurements as measure
 from bench.broker.sides import LARGE_TOPIC, Side
-from bench.harness import network
+from bench.harness import network, record_loop
 from bench.harness.brokers import Broker, CustomCluster, InterpretedBroker, OurBroker, SecuredCluster, installed_wheel
 from bench.harness.memory import drop_page_cache, resident_free_memory
 from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, RELEASE, SHAPES, THEIRS, Figures, Setup
@@ -52,7 +52,9 @@ CLIENT_BYTES = 500_000_000
 
 def start(side: Side, number: int) -> Figures:
     with side.fresh() as broker:
-        return measure.first_record(broker) | measure.idle_memory(broker)
+        figures = measure.first_record(broker) | measure.idle_memory(broker)
+        record_loop.verify_form(broker)
+    return figures
 
 
 def start_wheel(side: Side, number: int) -> Figures:
@@ -108,6 +110,7 @@ def without_compiler(side: Side, number: int) -> Figures:
     else:
         with InterpretedBroker() as broker:
             measure.first_record(broker)
+            record_loop.verify_form(broker, record_loop.INTERPRETED)
             drop_page_cache()
             figures = _produce_events(broker, topic, "plain", side.total_bytes // 4)
     return {f"without a compiler, {name}": value for name, value in figures.items()}

@@ -14,6 +14,7 @@ from peers.java import PeerMissing, libs
 
 from bench.broker.catalog import MEASUREMENTS, Measurement
 from bench.broker.sides import Side, sides_of
+from bench.harness.record_loop import INSTALLED_FORM
 from bench.harness.requirements import NotRun
 from bench.report import document, table
 from bench.report.table import HOSTS, OURS, THEIRS, Outcome, Outcomes
@@ -115,7 +116,7 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
 
 
 def settings(options: argparse.Namespace) -> str:
-    return f"{options.rounds} rounds of {options.megabytes} MB"
+    return f"{options.rounds} rounds of {options.megabytes} MB, {INSTALLED_FORM} record loop"
 
 
 def main(argv: list[str]) -> int:

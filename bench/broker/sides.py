@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, Producer
 
 from bench.broker import measurements as measure
 from bench.broker import secure
-from bench.harness import network
+from bench.harness import network, record_loop
 from bench.harness.brokers import (
     Broker,
     EarlierBroker,
@@ -73,6 +73,7 @@ class Side:
             self._running = broker = self.fresh()
             broker.__enter__()
             measure.first_record(broker)
+            record_loop.verify_form(broker)
             if self.name != FLOOR:
                 # On loopback our side needs the whole topic too, for its cold readers.
                 has_cold_readers = self.name == OURS and self.options.setup != HOSTS
@@ -88,6 +89,7 @@ class Side:
         """Return warmed-up brokers with TLS, logins and ACLs. The side must have no other brokers."""
         if self._running is None:
             self._running = broker = SecuredCluster(self.name, self.options.brokers).__enter__()
+            record_loop.verify_form(broker)
             secure.warm_up(broker, int(self.options.warm_up * MEGABYTE * (1 if self.name == THEIRS else SECURE_SHARE)))
             if self.options.brokers == 1:  # Three secured brokers are measured with large requests only.
                 self._send_small_requests(broker)

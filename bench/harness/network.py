@@ -131,7 +131,7 @@ class SeparateHosts:
         self._delay_ms = delay_ms
         self._cleanup = ExitStack()
         self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="board-bench-")))
-        self._nodes: dict[int, BrokerProcess | KafkaNode] = {}
+        self.nodes: dict[int, BrokerProcess | KafkaNode] = {}
 
     @property
     def bootstrap_servers(self) -> str:
@@ -139,7 +139,7 @@ class SeparateHosts:
 
     @property
     def pids(self) -> list[int]:
-        return [node.pid for node in self._nodes.values()]
+        return [node.pid for node in self.nodes.values()]
 
     def __enter__(self) -> Self:
         """Start all brokers at the same time."""
@@ -154,12 +154,12 @@ class SeparateHosts:
             self._router = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, pass_fds=list(devices.values()))
             cleanup.enter_context(self._router)
             for node_id in NODES:
-                self._nodes[node_id] = self._node(node_id)
-                cleanup.callback(self._nodes[node_id].kill)
+                self.nodes[node_id] = self._node(node_id)
+                cleanup.callback(self.nodes[node_id].kill)
             self.started_at = time.monotonic()
             with ThreadPoolExecutor(len(NODES)) as starts:
                 # Raises what one of them has raised.
-                list(starts.map(lambda peer_id: run_in_network(networks[peer_id], self._nodes[peer_id].start), NODES))
+                list(starts.map(lambda peer_id: run_in_network(networks[peer_id], self.nodes[peer_id].start), NODES))
             self._cleanup = cleanup.pop_all()
         return self
 
