@@ -13,6 +13,7 @@ from tinykraft.clock.slices import finish
 from tinykraft.log.conversion import Compression
 from tinykraft.log.record_scan import SCANNED_PER_STEP
 from tinykraft.log.validation import (
+    QUICK_STEPS,
     RECORD_ERRORS_MAX,
     TIMESTAMP_BOUND_NONE,
     TRUSTED_WITHIN_MS,
@@ -360,8 +361,8 @@ def test_the_quick_check_passes_only_what_is_stored_as_it_is(codec: int) -> None
         pytest.param(build_batch([(None, bytes(900_000))], NOW, codec=LZ4), id="decompressed bytes"),
     ],
 )
-def test_the_quick_check_does_one_step_and_those_that_it_is_granted(batch: bytes) -> None:
+def test_the_quick_check_does_its_own_steps_and_those_that_it_is_granted(batch: bytes) -> None:
     """Each batch is almost one step of work."""
     grants = iter([True, True])
     check = QuickCheck(lambda: next(grants, False))
-    assert [check.passes(batch, RULES, NOW) for _ in range(5)] == [True, True, True, False, False]
+    assert [check.passes(batch, RULES, NOW) for _ in range(QUICK_STEPS + 4)] == [True] * (QUICK_STEPS + 2) + [False, False]

@@ -61,8 +61,10 @@ TRUSTED_WITHIN_MS = 60_000  # A max timestamp that is further from the broker's 
 RECORD_ERRORS_MAX = 100  # The most rejected records that one response lists.
 # An uncompressed batch up to this size can be decoded in about one step.
 SMALL_BATCH_BYTES = 1024
-# `QuickCheck` does not begin a batch with more records, because its work is lost if the turn's time runs out.
-QUICK_RECORDS_MAX = 2500
+# The work that `QuickCheck` does for any request. It covers 128 kB of small records with headers.
+QUICK_STEPS = 3
+# It does not begin a batch with more records, because its work is lost if the turn's time runs out.
+QUICK_RECORDS_MAX = 3000
 # For `QuickCheck`, a batch costs as much as this many records, and this many of its bytes cost as much as one.
 WORK_PER_BATCH = 10
 BYTES_PER_WORK = 1024
@@ -110,13 +112,13 @@ class CheckedBatch(bytes):
 class QuickCheck:
     """Validates the ordinary batches of one request without yielding. It rejects nothing: `check_in_steps` finds the error.
 
-    The first step's worth of work is free, so that a small request never waits behind large ones. `take_step` charges each
-    further one to the budget of this turn of the event loop (`Slices.take_step`).
+    The first `QUICK_STEPS` count only against the connection's own share of a turn of the event loop (`Pace`), so an ordinary
+    request never waits behind large ones. `take_step` charges each further step to the budget that all share (`Slices`).
     """
 
     def __init__(self, take_step: Callable[[], bool]) -> None:
         self._take_step = take_step
-        self._work_left = SCANNED_PER_STEP
+        self._work_left = QUICK_STEPS * SCANNED_PER_STEP
 
     def passes(self, buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
         """Return True if the batch is valid and can be stored as it is, and False if that is not known."""

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from tinykraft.clock.slices import STEPS_PER_TURN, finish
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
-from tinykraft.log.validation import QUICK_RECORDS_MAX, RECORD_ERRORS_MAX
+from tinykraft.log.validation import QUICK_RECORDS_MAX, QUICK_STEPS, RECORD_ERRORS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceResponse
@@ -77,7 +77,7 @@ def test_only_a_few_requests_decode_at_a_time(node: Node) -> None:
     assert all(answers(client)[0].error_code == ErrorCode.NONE for client in slow)
 
 
-@pytest.mark.parametrize("records", [batch(b"v", codec=ZSTD), batch(*[b"v"] * 2 * RECORDS_PER_STEP)], ids=["small", "plain"])
+@pytest.mark.parametrize("records", [batch(b"v", codec=ZSTD), batch(*[b"v"] * (QUICK_RECORDS_MAX + 1))], ids=["small", "plain"])
 def test_an_ordinary_batch_does_not_wait_for_the_decoders(node: Node, records: bytes) -> None:
     for _ in range(DECODING_REQUESTS_MAX):
         producer(node, COMPRESSED)
@@ -86,7 +86,7 @@ def test_an_ordinary_batch_does_not_wait_for_the_decoders(node: Node, records: b
 
 def test_all_connections_share_the_budget_of_a_turn(node: Node) -> None:
     node.pass_time(1)
-    records = batch(*[b"v"] * 5 * RECORDS_PER_STEP)  # With the cost of the batch itself, five steps besides the free one.
+    records = batch(*[b"v"] * (QUICK_STEPS + 4) * RECORDS_PER_STEP)  # With the cost of the batch itself, five shared steps.
     clients = [producer(node, records) for _ in range(8)]
     assert sum(len(client.correlation_ids) for client in clients) == STEPS_PER_TURN // 5
     assert [answers(client)[0].error_code for client in clients] == [ErrorCode.NONE] * 8
