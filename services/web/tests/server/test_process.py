@@ -146,3 +146,10 @@ def test_open_live_streams_block_neither_requests_nor_shutdown(
     for page in pages:
         page.close()
     assert "graceful shutdown exceeded" not in web.log_text() and "Traceback" not in web.log_text()
+
+
+def test_the_server_loads_no_file_watcher() -> None:
+    program = "import sys, board_web.server.process; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, MANAGE, "shell", "--no-imports", "--command", program], text=True).split()
+    assert "uvicorn" in modules
+    assert "watchfiles" not in modules
