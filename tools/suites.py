@@ -105,7 +105,8 @@ SUITES = (
     Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),
     Suite("events", "unit", "libs/events", cpu_bound=True),
     Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
-    Suite("bench", "unit", "bench/tests", cpu_bound=True),
+    # The benchmarks import the browser driver, which the quick tier does not install.
+    Suite("bench", "unit", "bench/tests", FULL, cpu_bound=True),
     Suite("system", "system", "tests/system", SOAK, parallel=True, alone=True),
     Suite("crash", "crash", "tests/crash", FULL),
     Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),

@@ -51,7 +51,7 @@ case "$1 ${{2:-}}" in
         cp "$0" "$directory/bin/python" ;;
     "-m pip")
         printf 'pip %s\\n' "$*" >>"$CALLS"
-        echo "Collecting one"
+        echo "Collecting one (from -r /내려받은 파일/requirements.txt (line 1))"
         [ -z "${{PIP_WAITS:-}}" ] || while [ ! -e "$PIP_WAITS" ]; do sleep 0.1; done
         [ -z "${{PIP_FAILS:-}}" ] || {{ echo "ERROR: no such version"; exit 1; }}
         echo "Installing collected packages: one" ;;
@@ -216,7 +216,7 @@ def test_the_first_use_installs_and_the_next_does_not(checkout: Checkout) -> Non
     code, out, error = checkout.run("status", "--data", "x y")
     assert (code, out) == (0, f"runs -m board_cli status --data x y data {checkout.root}/data\n")
     assert "making" in error
-    assert "Collecting one" in error
+    assert "Collecting one\n" in error
     assert error.endswith("board: installed\n")
     assert checkout.calls() == ["venv", "pip", "pip"]
     assert checkout.run("status") == (0, f"runs -m board_cli status data {checkout.root}/data\n", "")
