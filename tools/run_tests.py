@@ -78,7 +78,7 @@ class Plan:
 
     def runs_alone(self, suite: Suite) -> bool:
         """Whether the suite's tests of this tier need the whole machine."""
-        return (suite.alone and self.tier == SOAK) or (suite.kind == "compose" and self.tier != QUICK)
+        return (suite.alone and self.tier == SOAK) or (suite.name == "compose" and self.tier != QUICK)
 
     def timeout_seconds(self, suite: Suite) -> int:
         """A suite in the background may have to wait until all others have ended."""
@@ -130,16 +130,21 @@ class Progress:
 
 def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Outcome], None]) -> list[reports.Outcome]:
     """Run the suites of the plan, and call `on_end` as soon as each has ended."""
-    waiting, running = sorted(plan.suites, key=lambda suite: not suite.cpu_bound), list[Run]()
+    # Those that run alone come last, because all lanes must empty before each of them.
+    waiting = sorted(plan.suites, key=lambda suite: (not suite.cpu_bound, plan.runs_alone(suite)))
+    running: list[Run] = []
     outcomes: list[reports.Outcome] = []
     if plan.tier == QUICK:
         # The other suites may import packages that are not installed for this tier.
         waiting = [suite for suite in waiting if suite.has_quick_tests(ROOT)]
     progress = Progress(len(waiting))
     with contextlib.ExitStack() as stack:
+        variables = environment(plan.seed)
+        if plan.tier != QUICK:  # The quick tier starts only one board. See tests/support/migrated_databases.py.
+            variables["BOARD_TEST_DATABASES"] = stack.enter_context(tempfile.TemporaryDirectory(prefix="board-databases-"))
         while waiting or running:
             while waiting and may_begin(waiting[0], [run.suite for run in running], plan):
-                running.append(begin(waiting.pop(0), plan, directory))
+                running.append(begin(waiting.pop(0), plan, directory, variables))
                 stack.callback(end, running[-1])
             for run in [run for run in running if has_ended(run, plan)]:
                 running.remove(run)
@@ -175,7 +180,7 @@ def has_ended(run: Run, plan: Plan) -> bool:
     return run.process.poll() is not None or run.seconds > plan.timeout_seconds(run.suite)
 
 
-def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
+def begin(suite: Suite, plan: Plan, directory: Path, variables: dict[str, str]) -> Run:
     """Start pytest for a suite. Unless the plan is live, its output goes to a file that is shown if a test fails."""
     report, output = directory / f"{suite.name}.xml", directory / f"{suite.name}.log"
     report.unlink(missing_ok=True)
@@ -192,7 +197,7 @@ def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
         process = subprocess.Popen(
             [*command, *plan.pytest_options],
             cwd=ROOT,
-            env=environment(plan.seed),
+            env=variables,
             start_new_session=own_session,
             stdin=None if plan.live else subprocess.DEVNULL,
             stdout=None if plan.live else file,

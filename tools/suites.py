@@ -83,6 +83,9 @@ DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 # About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
 WEB_PAGES = ("tests/console", "tests/pages")
 
+# These tests start no container, so they need not run alone like the rest of their directory.
+COMPOSE_FILES = ("test_file.py", "test_reload_script.py")
+
 # `./board check` runs these files of tests/tidy and tests/promises, so their suites leave them out.
 STYLE_RULES = ("test_templates.py", "test_tidy.py")
 RELEASED_NAMES = ("test_names.py",)
@@ -114,22 +117,23 @@ SUITES = (
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", FULL),
     Suite("conformance", "conformance", "tests/conformance", FULL),
-    Suite("differential", "conformance", "tests/differential", FULL),
-    Suite("web", "services", "services/web", without=WEB_PAGES),
-    Suite("web.pages", "services", "services/web", only=WEB_PAGES),
-    Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
-    Suite("promises", "promises", "tests/promises", without=RELEASED_NAMES),
+    Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
+    Suite("celery", "unit", "libs/celery/tests"),
+    Suite("web.pages", "services", "services/web", only=WEB_PAGES),
+    Suite("promises", "promises", "tests/promises", without=RELEASED_NAMES),
     Suite("cli", "unit", "cli/tests", former_names=("demo",)),
-    Suite("fuzz", "fuzz", "tests/fuzz", FULL),
+    Suite("windows", "windows", "tests/windows", FULL, alone=True),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
+    Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     Suite("cluster", "unit", "libs/cluster/tests"),
+    Suite("compose.files", "compose", "tests/compose", FULL, only=COMPOSE_FILES),
+    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL, alone=True),
+    Suite("differential", "conformance", "tests/differential", FULL),
     Suite("year", "year", "tests/year", SOAK),
     Suite("python", "python", "tests/python", SOAK, alone=True),
     Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
-    Suite("windows", "windows", "tests/windows", FULL, alone=True),
-    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL, alone=True),
     # It runs alone in the full tier too: beside other suites, its thirty containers miss their timeouts on two slow cores.
-    Suite("compose", "compose", "tests/compose", FULL),
+    Suite("compose", "compose", "tests/compose", FULL, without=COMPOSE_FILES),
 )

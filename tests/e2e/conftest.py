@@ -4,24 +4,40 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS
 from ordering import run_last
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from peers.java import PeerMissing
 from repeats import soak_after
 from running_board import EmbeddedBoard, RunningBoard, embedded_board, given_board
+from waiting import TIMEOUT_SECONDS
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    run_last(items, "own_board", "apache_kafka_board")
+    run_last(items, "verified_board", "own_board", "apache_kafka_board")
 
 
 @pytest.fixture(scope="session")
 def own_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
     """A running board on tinykraft, which the tests of a session share."""
-    with embedded_board(tmp_path_factory.mktemp("board")) as board:
+    with embedded_board(tmp_path_factory.mktemp("board"), fresh=True) as board:
         yield board
+
+
+@pytest.fixture(scope="session")
+def verified_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    """Yield a seeded board after a short load, on which `verify` finds no difference."""
+    with embedded_board(tmp_path_factory.mktemp("verified")) as board:
+        board.must("seed", "--small")
+        board.must("load", "--seconds", "5", "--rate", "40", "--seed", "7")
+        assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+        assert board.must("verify").endswith("no difference\n")
+        yield board
+        # Whatever was planted is gone again.
+        assert board.must("verify").endswith("no difference\n")
 
 
 @pytest.fixture(scope="session")

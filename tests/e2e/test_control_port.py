@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 import requests
-from running_board import EmbeddedBoard, embedded_board, given_board
+from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="drills break the brokers of a board of their own")
@@ -39,10 +39,9 @@ with drill.held({HELD!r}), drill.suspended(2, 3):
 """
 
 
-@pytest.fixture(scope="module")
-def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
-    with embedded_board(tmp_path_factory.mktemp("controlled")) as board:
-        yield board
+@pytest.fixture
+def board(verified_board: EmbeddedBoard) -> EmbeddedBoard:
+    return verified_board
 
 
 @contextmanager

@@ -24,7 +24,7 @@ IDLE_CONNECTIONS = 300  # More than the 256 descriptors with which a process sta
 def test_board_starts_is_seeded_teaches_is_backed_up_and_stops(tmp_path: Path, brokers: int, drill: str) -> None:
     borrow_environment(venv := tmp_path / "venv")
     imitate_in(venv)
-    with embedded_board(tmp_path / "data", brokers=brokers, environment={"BOARD_VENV": str(venv)}) as board:
+    with embedded_board(tmp_path / "data", brokers=brokers, environment={"BOARD_VENV": str(venv)}, fresh=True) as board:
         pids = {name: process["pid"] for name, process in board.processes().items()} | {"supervisor": board.supervisor_pid()}
         imitating = {pid for pid, _command in noted(venv, "started")}
         assert {name for name, pid in pids.items() if pid not in imitating} <= {"valkey"}  # Valkey is written in C.

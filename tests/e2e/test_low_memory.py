@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(300)
 
 @pytest.fixture(scope="module")
 def board(tmp_path_factory):
-    with embedded_board(tmp_path_factory.mktemp("board"), environment={"BOARD_LOW_MEMORY": "on"}) as board:
+    with embedded_board(tmp_path_factory.mktemp("board"), environment={"BOARD_LOW_MEMORY": "on"}, fresh=True) as board:
         yield board
 
 

@@ -19,23 +19,15 @@ from board_cli.services import GROUPS, SERVICES
 from board_cli.upkeep.republishing import follow
 from log_faults import noticed
 from redis import Redis
-from running_board import EmbeddedBoard, embedded_board, given_board
+from running_board import EmbeddedBoard, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
 
 
-@pytest.fixture(scope="module")
-def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
-    """Yield a seeded board after a short load, on which `verify` finds no difference."""
-    with embedded_board(tmp_path_factory.mktemp("verified")) as board:
-        board.must("seed", "--small")
-        board.must("load", "--seconds", "5", "--rate", "40", "--seed", "7")
-        assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
-        assert board.must("verify").endswith("no difference\n")
-        yield board
-        # Whatever was planted is gone again.
-        assert board.must("verify").endswith("no difference\n")
+@pytest.fixture
+def board(verified_board: EmbeddedBoard) -> EmbeddedBoard:
+    return verified_board
 
 
 @pytest.fixture

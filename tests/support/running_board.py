@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import migrated_databases
 import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.services import ROOT, SERVICES
@@ -242,11 +243,18 @@ class EmbeddedBoard(RunningBoard):
 
 @contextmanager
 def embedded_board(
-    data: Path, *, external_broker: str = "", brokers: int = BROKERS, environment: dict[str, str] | None = None
+    data: Path,
+    *,
+    external_broker: str = "",
+    brokers: int = BROKERS,
+    environment: dict[str, str] | None = None,
+    fresh: bool = False,
 ) -> Iterator[EmbeddedBoard]:
-    """Start a board, and stop it when the block ends."""
+    """Start a board, and stop it when the block ends. A `fresh` one applies all migrations itself, as a user's does."""
     board = EmbeddedBoard(data, external_broker=external_broker, brokers=brokers, environment=environment)
     try:
+        if not fresh:
+            migrated_databases.copy_into(board.layout, board.environment)
         board.up()
         yield board
     finally:
