@@ -19,6 +19,8 @@ START_TIMEOUT_SECONDS = 60
 USER = "board"
 # PostgreSQL refuses to run as root; its package brings this account.
 ACCOUNT = "postgres"
+# The locale of PostgreSQL's Docker image. It decides the order of texts.
+IMAGE_LOCALE = "en_US.utf8"
 
 
 class PostgresMissing(Exception):
@@ -36,6 +38,13 @@ def binaries() -> Path:
     raise PostgresMissing("PostgreSQL is not installed (package postgresql)")
 
 
+def has_image_locale() -> bool:
+    """Whether this machine has IMAGE_LOCALE. Without it, servers use C.UTF-8, and one test is reported as not run."""
+    if shutil.which("locale") is None:
+        return False
+    return IMAGE_LOCALE.encode() in subprocess.check_output(["locale", "-a"], timeout=START_TIMEOUT_SECONDS).split()
+
+
 @contextlib.contextmanager
 def postgresql(database: str, connections: int = 50, **settings: object) -> Iterator[str]:
     """The URL of an empty database on a server that lives as long as the block."""
@@ -48,7 +57,8 @@ def postgresql(database: str, connections: int = 50, **settings: object) -> Iter
             entry = pwd.getpwnam(account)
             os.chown(directory, entry.pw_uid, entry.pw_gid)
         port = free_ports(1)[0]
-        choices = ("--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8", "--no-sync")
+        locale = IMAGE_LOCALE if has_image_locale() else "C.UTF-8"
+        choices = ("--auth=trust", "--encoding=UTF8", f"--locale={locale}", "--no-sync")
         _run(account, bin_directory / "initdb", "-D", data, "-U", USER, *choices)
         options = f"-c listen_addresses=127.0.0.1 -p {port} -k {directory} -c fsync=off -c max_connections={connections}"
         options += "".join(f" -c {name}={value}" for name, value in settings.items())

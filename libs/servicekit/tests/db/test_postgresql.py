@@ -1,7 +1,9 @@
 """Tests servicekit's backend for PostgreSQL."""
 
 import psycopg
+import pytest
 from django.db.utils import ConnectionHandler
+from peers.postgresql import IMAGE_LOCALE, has_image_locale
 from servicekit.runtime import environment
 
 
@@ -14,3 +16,10 @@ def test_json_keeps_any_text_in_a_database_that_was_made_without_a_locale(postgr
         cursor.execute("SELECT %s ->> 0", [connection.ops.adapt_json_value(["아마도, peut-être 🙂"], None)])
         assert cursor.fetchall() == [("아마도, peut-être 🙂",)]
     connection.close()
+
+
+def test_the_server_of_the_tests_sorts_like_that_of_the_docker_image(postgresql_url) -> None:
+    if not has_image_locale():
+        pytest.skip(f"no locale {IMAGE_LOCALE}; on Debian: apt-get install locales && localedef -i en_US -f UTF-8 en_US.UTF-8")
+    with psycopg.connect(postgresql_url) as connection:
+        assert connection.execute("SELECT 'a' < 'B'").fetchone() == (True,)

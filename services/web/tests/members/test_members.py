@@ -21,7 +21,7 @@ from board_services import BoardServices
 from board_web.accounts import admission, limits
 from board_web.accounts.models import Profile, User
 from board_web.accounts.services import account_create
-from board_web.members import views
+from board_web.members import finding, views
 from board_web.pages.templatetags.board import markdown
 from board_web.personal import export
 from board_web.personal.leaving import account_delete
@@ -214,3 +214,12 @@ def test_a_profile_keeps_its_lines_except_in_the_list(join: Join) -> None:
     member = join("minji")
     assert "one<br>&lt;two&gt;" in member.get(member.post("/settings/profile", about="one\r\n<two>").location).html
     assert "one &lt;two&gt;" in member.get("/members").html and "<textarea" in member.get("/settings/profile").html
+
+
+@pytest.mark.parametrize("database", ["sqlite", "postgresql"], indirect=True)
+def test_korean_names_are_in_alphabetical_order_whatever_their_length(join: Join) -> None:
+    names = ["김가나다", "김철수", "김훈"]
+    create(*reversed(names))
+    member = join("reader")
+    assert finding.suggestions("김") == names
+    assert sorted(names, key=member.get("/members").text.index) == names

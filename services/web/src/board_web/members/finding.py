@@ -4,6 +4,7 @@ import re
 import unicodedata
 
 from django.db.models import Case, Q, QuerySet, When
+from servicekit.db.ordering import CodePointOrder
 
 from board_web.accounts.models import User
 from board_web.accounts.names import fold, plain
@@ -32,7 +33,7 @@ def suggestions(typed: str) -> list[str]:
     pattern = re.escape(folded[:-1]) + _completions(folded[-1:])
     members = active().filter(Q(folded_name__regex=pattern) | name_contains(typed))
     rank = Case(When(folded_name__regex=f"^{pattern}", then=0), default=1)
-    return list(members.order_by(rank, "folded_name").values_list("name", flat=True)[:SUGGESTIONS_MAX])
+    return list(members.order_by(rank, CodePointOrder("folded_name")).values_list("name", flat=True)[:SUGGESTIONS_MAX])
 
 
 def _completions(character: str) -> str:

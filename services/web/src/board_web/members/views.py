@@ -8,6 +8,7 @@ from django.shortcuts import get_object_or_404, render
 from django.urls import reverse
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST, require_safe
+from servicekit.db.ordering import CodePointOrder
 from servicekit.rest.problems import NotFound
 
 from board_web.accounts import profiles, standing
@@ -51,8 +52,8 @@ def show_list(request: HttpRequest) -> HttpResponse:
         found = User.objects.filter(finding.name_contains(query) | Q(invitation_note__icontains=query))
     else:
         found = finding.active().filter(finding.name_contains(query))
-    found = found.filter(FILTERS.get(show, Q())).select_related("profile").defer("profile__picture").order_by("folded_name")
-    page = Paginator(found, PAGE_SIZE).get_page(request.GET.get("page"))
+    found = found.filter(FILTERS.get(show, Q())).select_related("profile").defer("profile__picture")
+    page = Paginator(found.order_by(CodePointOrder("folded_name")), PAGE_SIZE).get_page(request.GET.get("page"))
     return render(request, "members/list.html", {"page": page, "query": query, "show": show if show in FILTERS else ""})
 
 

@@ -18,6 +18,7 @@ from board_rules import mentions
 from board_rules.reading.policy import EVERYBODY, STAFF, admits, audience_of
 from django.http import HttpRequest
 from django.utils.translation import gettext as _
+from servicekit.db.ordering import CodePointOrder
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
@@ -105,7 +106,8 @@ class Readers:
         if self._audience == EVERYBODY or (self._audience != STAFF and not self._writer.is_staff):
             return []
         names = set(mentioned_by(mentions.words_in(text)).values()) - {None}
-        members = User.objects.filter(folded_name__in=[mentions.fold(name) for name in names if name]).order_by("folded_name")
+        folded_names = [mentions.fold(name) for name in names if name]
+        members = User.objects.filter(folded_name__in=folded_names).order_by(CodePointOrder("folded_name"))
         return [member.name for member in members if not (member.is_active and admits(self._audience, audience_of(member)))]
 
 

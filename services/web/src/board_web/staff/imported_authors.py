@@ -10,6 +10,7 @@ from django.urls import reverse
 from django.utils.translation import gettext as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.db.ordering import CodePointOrder
 from servicekit.rest.problems import NotFound, Unavailable
 
 from board_web.accounts.models import User
@@ -31,7 +32,7 @@ TEXTS_SHOWN = 10  # Of each kind. They are enough to recognize a person, and the
 def show_all(request: HttpRequest, user: User) -> HttpResponse:
     """List the authors who are no member's, or those of them with a part of a name."""
     query = request.GET.get("q", "").replace("\0", " ").strip()[:NAME_MAX]
-    found = Author.objects.filter(member_id=None, name__icontains=query).order_by(Lower("name"), "pk")
+    found = Author.objects.filter(member_id=None, name__icontains=query).order_by(CodePointOrder(Lower("name")), "pk")
     context = {
         "page": Paginator(found, PAGE_SIZE).get_page(request.GET.get("page")),
         "query": query,
@@ -62,7 +63,7 @@ def show(request: HttpRequest, user: User, writer_id: int) -> HttpResponse:
         form,
         author=author,
         candidates=candidates,
-        others=of_address.exclude(pk=author.pk).order_by("name")[:PAGE_SIZE],
+        others=of_address.exclude(pk=author.pk).order_by(CodePointOrder("name"))[:PAGE_SIZE],
         imported=counts.of_writers([author.user]),
         **_newest_texts(author),
     )
