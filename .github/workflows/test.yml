@@ -21,17 +21,27 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0, persist-credentials: false }
-      - run: ./board check
-        if: runner.os == 'Linux'
       - run: ./board test
+      # .ci/run leaves these out when it is given suites.
+      - run: ./board check && ./board docs --build && ./board page
+        if: ${{ runner.os == 'Linux' && !cancelled() }}
 
+  # The full tier, in four jobs of similar length. The words are names and kinds of suites, as `./board test --help` lists them.
   full:
+    strategy:
+      fail-fast: false
+      matrix:
+        suites:
+          - unit services
+          - e2e model
+          - browser compose
+          - crash conformance simulation promises fuzz windows kubernetes system hosts year python
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0, persist-credentials: false } # The upgrade tests run earlier commits.
-      - run: .ci/in-debian
+      - run: .ci/in-debian ${{ matrix.suites }}
 
   # The launcher does not run on Windows. This environment is like the one that tests/peers/wine.py makes.
   windows:

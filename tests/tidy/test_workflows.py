@@ -28,6 +28,14 @@ def test_the_nightly_matrix_runs_every_suite_once(tmp_path: Path) -> None:
     assert Counter(suite for name in names for suite in parse(["--soak", name]).suites) == Counter(SUITES)
 
 
+def test_the_four_jobs_of_a_push_run_every_suite_once() -> None:
+    job = load("workflows/test.yml")["jobs"]["full"]
+    assert job["steps"][-1]["run"] == ".ci/in-debian ${{ matrix.suites }}"
+    plans = [parse(["--full", *words.split()]) for words in job["strategy"]["matrix"]["suites"]]
+    assert [(plan.tier, plan.pytest_options) for plan in plans] == [("full", [])] * 4
+    assert Counter(suite for plan in plans for suite in plan.suites) == Counter(SUITES)
+
+
 def test_actions_are_pinned_and_only_the_release_may_write() -> None:
     writers = []
     for path in sorted(ROOT.glob(".github/workflows/*.yml")):
