@@ -1,9 +1,9 @@
 """`./board release`: sets the version, records what the release promises, commits, and creates the tag. It pushes nothing.
 
-A commit cannot contain its own hash, so the snapshots and lists name a release by its tag. In a clone without tags,
-`tests/peers/earlier.py` finds the commit that added the snapshot. A release that is recorded afterwards is named by its commit.
+A commit cannot contain its own hash, so the snapshots and lists name a release by its tag. `release_history` finds its
+commit without that tag. A release that is recorded afterwards is named by its commit.
 
-All new texts are computed before the first is written, and a later failure restores the files. Only the standard library is
+All new texts are computed before the first is written, and a later failure restores the files. No third-party package is
 imported, so that `--help` works before installation.
 """
 
@@ -12,6 +12,7 @@ import json
 import os
 import re
 import shlex
+import signal
 import site
 import subprocess
 import sys
@@ -22,13 +23,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import release_gate
+from release_history import ROW, TESTDATA, UPGRADING, commit_of, releases
+
 ROOT = Path(__file__).resolve().parents[1]
 TIMEOUT_SECONDS = 15 * 60
 NUMBER = r"(?:0|[1-9][0-9]*)"
-TESTDATA = "tests/promises/testdata"
-UPGRADING = "docs/upgrading.md"
-# A row of the table of versions. Its second cell has the tag or commit, and its third begins with the number of the data format.
-ROW = re.compile(r"^\| (?P<version>\d+\.\d+\.\d+) \| `?(?P<name>[^|`]*)`? \| (?P<cell>(?P<format>\d+).*) \|$", re.MULTILINE)
 # Maps a git pathspec to the text that stands before the version in those files.
 VERSION_PLACES = {
     "*pyproject.toml": r'^version = "',
@@ -74,12 +74,16 @@ def require_higher(version: str, earlier: str, which: str) -> None:
         raise ReleaseError(f"{version} is not higher than {earlier}, {which}")
 
 
+def require_committed() -> None:
+    if uncommitted := run("git", "status", "--porcelain", "--untracked-files=normal"):
+        raise ReleaseError(f"commit or remove these changes first:\n{uncommitted.rstrip()}")
+
+
 def require_ready(version: str) -> None:
     """Refuse a malformed version, uncommitted work, and a version that does not follow those with a snapshot."""
     if not re.fullmatch(rf"{NUMBER}\.{NUMBER}\.{NUMBER}", version):
         raise ReleaseError(f"{version!r} is not allowed as a version; three numbers are, such as 1.2.0")
-    if uncommitted := run("git", "status", "--porcelain", "--untracked-files=normal"):
-        raise ReleaseError(f"commit or remove these changes first:\n{uncommitted.rstrip()}")
+    require_committed()
     for row in ROW.finditer(read(UPGRADING)):
         if (ROOT / TESTDATA / f"surface-{row['name']}.json").exists():
             require_higher(version, row["version"], "which is already released")
@@ -179,6 +183,11 @@ def write_fixture(data_format: str) -> None:
     run(sys.executable, "-m", "promises.write_data", ROOT, data_format, PYTHONPATH=f"{ROOT}/tests:{ROOT}/tests/support")
 
 
+def create_tag(version: str, notes: str, commit: str) -> None:
+    # By default, git would drop the lines of the notes that begin with "#".
+    run("git", "tag", "--annotate", "--cleanup=whitespace", "--message", f"Version {version}\n\n{notes}", f"v{version}", commit)
+
+
 def release(version: str) -> None:
     tag, current = f"v{version}", version_at("HEAD")
     require_higher(version, current, "the version of this checkout")
@@ -196,9 +205,8 @@ def release(version: str) -> None:
         commit_files(
             texts, fixture, f"release: Set the version to {version}.\n\nLater releases are tested against its snapshots."
         )
-        # By default, git would drop the lines of the notes that begin with "#".
-        run("git", "tag", "--annotate", "--cleanup=whitespace", "--message", f"Version {version}\n\n{notes}", tag)
-    print(f"committed and tagged {tag}, with data format {data_format}; to publish it: git push --atomic origin HEAD {tag}")
+        create_tag(version, notes, "HEAD")
+    print(f"committed and tagged {tag}, with data format {data_format}; before you publish it, run ./board release --gate")
 
 
 def record(version: str, commit: str) -> None:
@@ -218,19 +226,67 @@ def record(version: str, commit: str) -> None:
     print(f"recorded {name} as {version}, and committed that")
 
 
-def main(argv: list[str]) -> int:
+def create_missing_tags() -> None:
+    """Tag every release of the table of versions. If an existing tag names another commit, none is created."""
+    existing = run("git", "tag", "--list").split()
+    missing: dict[str, str] = {}
+    for listed in releases(ROOT):
+        commit = commit_of(listed.name, ROOT)
+        if listed.tag not in existing:
+            missing[listed.version] = commit
+        elif run("git", "rev-parse", f"refs/tags/{listed.tag}^{{commit}}").strip() != commit:
+            raise ReleaseError(f"the tag {listed.tag} is not on the release, {commit[:8]}; run git tag --delete {listed.tag}")
+    notes = {version: changelog_section(version) for version in missing}
+    for version, commit in missing.items():
+        create_tag(version, notes[version], commit)
+        print(f"tagged {commit[:8]} as v{version}")
+    print("every release has its tag; nothing was pushed")
+
+
+def gate() -> int:
+    """Run the release gate on the current commit, say what to do next, and return the exit status."""
+    require_committed()
+    head = run("git", "rev-parse", "HEAD").strip()
+    newest = releases(ROOT)[0]
+    is_release = commit_of(newest.name, ROOT) == head
+    if not is_release:
+        print("this commit is not a release, so this run is only a trial; ./board release VERSION makes one")
+    if not release_gate.passes(ROOT, head):
+        print("after a fix, the whole gate runs again; see Releases in CONTRIBUTING.md")
+        return 1
+    if is_release:
+        print(f"to publish it: ./board release --tags && git push --atomic origin HEAD {newest.tag}")
+    return 0
+
+
+def parse(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board release",
         description="Set the version, write the snapshots and the fixture of a new data format, commit, and create the tag.",
         epilog="First commit the version's section in CHANGELOG.md. See Releases in CONTRIBUTING.md.",
     )
-    parser.add_argument("version", metavar="VERSION", help="such as 1.2.0")
+    action = parser.add_mutually_exclusive_group(required=True)
+    action.add_argument("version", metavar="VERSION", nargs="?", help="such as 1.2.0")
+    action.add_argument("--gate", action="store_true", help="run the tests that a release must pass, in a clone of this commit")
+    action.add_argument("--tags", action="store_true", help="create the missing tags of all releases from the history")
     parser.add_argument("--record", metavar="COMMIT", help="only add the snapshots of a commit that was released as VERSION")
     options = parser.parse_args(argv)
+    if options.record is not None and options.version is None:
+        parser.error("--record needs a VERSION")
+    return options
+
+
+def main(argv: list[str]) -> int:
+    options = parse(argv)
     try:
+        if options.gate:
+            return gate()
+        if options.tags:
+            create_missing_tags()
+            return 0
         require_ready(options.version)
         release(options.version) if options.record is None else record(options.version, options.record)
-    except ReleaseError as error:
+    except (ReleaseError, LookupError, subprocess.SubprocessError) as error:
         print(f"board: {error}\nNothing was changed.", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
@@ -239,4 +295,5 @@ def main(argv: list[str]) -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # It cleans up as Ctrl-C does.
     sys.exit(main(sys.argv[1:]))

@@ -14,6 +14,7 @@ import pytest
 import yaml
 from board_cli.services import ROOT
 from prerequisites import needs_clone
+from release_history import commit_of, last_release
 from waiting import wait_until
 from wheels import clone_as_on_windows
 
@@ -27,6 +28,14 @@ POST = {"board_id": "1", "title": "예전 글", "content": "본문"}
 def test_post_written_by_an_earlier_version_survives_the_upgrade(
     engine: None, tmp_path: Path, commit: str, has_accounts: bool
 ) -> None:
+    check_upgrade_from(commit, tmp_path, has_accounts=has_accounts)
+
+
+def test_post_written_by_the_last_release_survives_the_upgrade(engine: None, tmp_path: Path) -> None:
+    check_upgrade_from(commit_of(last_release().name), tmp_path, has_accounts=True)
+
+
+def check_upgrade_from(commit: str, tmp_path: Path, *, has_accounts: bool) -> None:
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
     (tmp_path / "today").mkdir()

@@ -8,8 +8,9 @@ from contextlib import ExitStack
 import pytest
 from crash.chaos_check import directory_problems
 from crash.mixed_load import SETTINGS, MixedLoad, run
-from peers.earlier import commit_of, unpack
+from peers.earlier import unpack
 from prerequisites import needs_clone
+from release_history import commit_of
 from tinykraft.testing import Cluster
 
 pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(900)]

@@ -24,19 +24,6 @@ sys.exit(start.main([f"--override={{setting}}" for setting in settings]))
 Earlier = Callable[[], AbstractContextManager[object]]
 
 
-def commit_of(release: str, root: Path = ROOT) -> str:
-    """Resolve a release's commit or tag. In a clone without that tag, return the commit that added the release's snapshot."""
-    snapshot = f"tests/promises/testdata/surface-{release}.json"
-    for words in (
-        ["rev-parse", "--quiet", "--verify", f"{release}^{{commit}}"],
-        ["log", "-1", "--format=%H", "--diff-filter=A", "--", snapshot],
-    ):
-        found = subprocess.run(["git", *words], cwd=root, capture_output=True, text=True, timeout=60, check=False).stdout
-        if found:
-            return found.strip()
-    raise LookupError(f"the history of this clone lacks the release {release}")
-
-
 def unpack(commit: str, directory: Path) -> Earlier:
     """Unpack the commit, and return a function. Brokers that are started within its context manager run that code.
 

@@ -10,11 +10,14 @@ from pathlib import Path
 
 import pytest
 import release
+import release_gate
 import yaml
 from board_cli import __version__
 from board_cli.services import ROOT, SERVICES
-from peers.earlier import commit_of
 from promises.surface import RELEASES
+from release_history import commit_of, releases
+from run_tests import parse
+from suites import SOAK, SUITES
 
 pytestmark = pytest.mark.full
 
@@ -123,6 +126,9 @@ def test_an_earlier_commit_is_recorded_once_with_its_own_code(repository: Path, 
         ("0.10.0", "git tag v0.10.0", "the tag v0.10.0 exists"),
         ("0.10.0", "echo >deploy/compose/services.yml && git commit -am Moved.", "deploy/compose/*.yml lacks the version"),
         ("0.10.0", "echo 'exit(\"no import\")' >tests/promises/names.py && git commit -am Broken.", "no import"),
+        ("--gate", "echo changed >code", " M code"),
+        ("--tags", "", "lacks the release aaaaaaaa"),
+        ("--tags", "git rev-parse HEAD >.git/shallow", "git fetch --unshallow"),
         ("0.9.0 --record nothing", "", "not a commit"),
         ("0.10.0 --record HEAD", "", "has the version 0.9.0"),
     ],
@@ -160,6 +166,96 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
     for name in ("services", "infrastructure"):
         assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[f"deploy/compose/{name}.yml"])) == {"999.0.0"}
     assert all(f'    "{RELEASES[-1]}",\n    "v999.0.0",\n)' in texts[path] for path in release.RELEASE_LISTS)
+
+
+@pytest.fixture
+def released(repository: Path) -> Path:
+    """The repository at the release 0.10.0, without tags. Its first commit is 0.9.0, and its `.ci/run` runs the variable PART."""
+    first = git(repository, "rev-parse", "--short=8", "HEAD")
+    (repository / ".ci").mkdir()
+    (repository / ".ci/run").touch(0o755)
+    table = f"| 0.9.0 | `{first}` | 2 |\n"
+    commit(repository, {"docs/upgrading.md": table, ".ci/run": '#!/bin/sh\neval "$PART"\n', ".gitignore": "dist\n"})
+    assert release.main(["0.10.0"]) == 0
+    git(repository, "tag", "--delete", "v0.10.0")
+    return repository
+
+
+def test_tags_are_created_from_the_history_and_follow_a_repeated_release(released: Path) -> None:
+    first = git(released, "rev-list", "--max-parents=0", "HEAD")
+    git(released, "revert", "--no-edit", "HEAD")
+    commit(released, {"code": "mended"})
+    assert release.main(["0.10.0"]) == 0
+    repeated = git(released, "rev-parse", "HEAD")
+    git(released, "tag", "--delete", "v0.10.0")
+    commit(released, {"docs/upgrading.md": "| 0.11.0 | next | 3 |\n" + release.read("docs/upgrading.md")})
+    for _ in range(2):
+        assert release.main(["--tags"]) == 0
+        assert git(released, "tag", "--format=%(tag) %(object)").splitlines() == [f"v0.10.0 {repeated}", f"v0.9.0 {first}"]
+
+
+def test_a_tag_on_another_commit_is_not_moved(released: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    git(released, "tag", "v0.9.0")
+    before = state(released)
+    assert release.main(["--tags"]) == 1
+    assert "git tag --delete v0.9.0" in capsys.readouterr().err
+    assert state(released) == before
+
+
+def gate_logs(repository: Path) -> dict[str, str]:
+    return {log.stem: log.read_text() for log in repository.glob("dist/gate/*.log")}
+
+
+def test_the_gate_sees_only_the_commit(released: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_VENV", "/the/environment/of/the/checkout")
+    monkeypatch.setenv("PART", 'echo edited >"$CI_ORIGINAL_CHECKOUT/code"; cat code; printf %s "$BOARD_VENV"')
+    assert release.main(["--gate"]) == 0
+    assert set(gate_logs(released).values()) == {"first"}
+    assert f"the gate passed on {git(released, 'rev-parse', 'HEAD')}" in release.read("dist/gate/summary.txt")
+
+
+def test_the_gate_upgrades_from_the_release_before_and_publishes_only_a_release(
+    released: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("PART", 'echo "$@"')
+    assert release.main(["--gate"]) == 0
+    assert f"[{releases(released)[1].name}]" in gate_logs(released)["upgrade-brokers"]
+    assert "git push" in capsys.readouterr().out
+    commit(released, {"code": "later"})
+    assert release.main(["--gate"]) == 0
+    assert "[v0.10.0]" in gate_logs(released)["upgrade-brokers"]
+    assert "git push" not in capsys.readouterr().out
+
+
+def test_after_a_failed_part_the_gate_goes_on_and_the_next_run_is_whole(released: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = [part.name for part in release_gate.parts(releases(released)[1])]
+    for attempt in ("first", "second"):
+        monkeypatch.setenv("PART", f'printf {attempt}; [ "$2" != hosts ]')
+        assert release.main(["--gate"]) == 1
+        assert gate_logs(released) == dict.fromkeys(names, attempt)
+        assert "the gate FAILED (separate-hosts)" in release.read("dist/gate/summary.txt")
+
+
+@pytest.mark.parametrize(
+    ("part", "minutes", "message"),
+    [("sleep 600", 0.01, "FAILED: not run"), ("echo edited >code", 120, "differs from the commit in code")],
+)
+def test_the_gate_fails_without_time_or_in_a_changed_clone(
+    released: Path, monkeypatch: pytest.MonkeyPatch, part: str, minutes: float, message: str
+) -> None:
+    monkeypatch.setenv("PART", part)
+    monkeypatch.setattr(release_gate, "LIMIT_MINUTES", minutes)
+    assert release.main(["--gate"]) == 1
+    assert message in release.read("dist/gate/summary.txt")
+
+
+def test_the_gate_names_tests_that_exist_and_has_each_suite_of_the_soak() -> None:
+    scenarios = [part for part in release_gate.parts(releases()[0]) if part.suite]
+    assert {part.suite for part in scenarios} >= {suite.name for suite in SUITES if suite.tier == SOAK}
+    for part in scenarios:
+        directory = ROOT / parse(part.command[1:]).suites[0].path
+        function = part.tests.partition("[")[0]
+        assert any(f"def {function}(" in path.read_text("utf-8") for path in directory.glob("test_*.py")), part
 
 
 def follow_guides(clone: Path, beginning: str, *pages: str) -> str:

@@ -17,6 +17,8 @@ from year.sleeping import SUBJECTS
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or shutil.which("cc") is None, reason="the shifted clock needs Linux and the C compiler cc"
 )
+# The last day of daylight saving time.
+EVE = CLOCK_CHANGES[1].replace(day=CLOCK_CHANGES[1].day - 1)
 
 
 def deviations(*arguments: str | Path, **environment: str) -> list[str]:
@@ -37,12 +39,18 @@ def test_board_behaves_as_documented_for_400_simulated_days(tmp_path: Path) -> N
     assert deviations("shifted", tmp_path / "board", tmp_path / "curves.csv") == []
 
 
+@pytest.mark.timeout(900)
+def test_board_behaves_as_documented_across_a_change_of_the_clocks(tmp_path: Path) -> None:
+    """The release gate runs these two days in place of the 400."""
+    places = tmp_path / "board", tmp_path / "curves.csv"
+    assert deviations("shifted", "--first-day", str(EVE), "--days", "2", *places) == []
+
+
 @pytest.mark.timeout(600)
 def test_a_digest_that_ignores_the_change_of_the_clocks_is_noticed(tmp_path: Path) -> None:
     """Shows that the driver can fail: a planted bug makes the daily digest mail ignore the end of daylight saving time."""
-    eve = CLOCK_CHANGES[1].replace(day=CLOCK_CHANGES[1].day - 1)
     places = tmp_path / "board", tmp_path / "curves.csv"
-    found = deviations("shifted", "--first-day", str(eve), "--days", "1", *places, BOARD_YEAR_PLANTED_BUG="1")
+    found = deviations("shifted", "--first-day", str(EVE), "--days", "1", *places, BOARD_YEAR_PLANTED_BUG="1")
     assert found and all("too early: the digest" in line for line in found), found
 
 
