@@ -117,6 +117,7 @@ def test_a_new_batch_without_a_max_timestamp_keeps_its_segment(disk: Disk) -> No
     assert retain(log, 6500) == 1
 
 
+@pytest.mark.usefixtures("each_form")
 @pytest.mark.parametrize("codec", [0, 4])
 @pytest.mark.parametrize("retention_ms", [1000, WEEK])
 @pytest.mark.parametrize("newest", [NOW - 500, NOW, NOW + HOUR])

@@ -22,7 +22,7 @@ from tinykraft.clock.slices import DiskSteps, Steps
 from tinykraft.log.decoding import decompressed
 from tinykraft.log.log_config import LogConfig
 from tinykraft.log.open_files import LogFile
-from tinykraft.log.record_scan import SCANNED_PER_STEP, scan_records
+from tinykraft.log.record_scan import SCANNED_PER_STEP, timestamp_of, walk_in_steps
 from tinykraft.log.scan import BATCH_WINDOW_BYTES, BATCHES_PER_STEP, BYTES_PER_STEP, scan_batches
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import ReadError
@@ -126,12 +126,12 @@ class Retention:
     def _newest_timestamp(self, header: BatchHeader, batch: memoryview) -> Steps[int]:
         """Return the largest timestamp of a batch's records. Raises KafkaError if they are malformed."""
         records = yield from decompressed(batch, header)
-        newest = NO_TIMESTAMP
-        for scanned in scan_records(records, header):
-            newest = max(newest, *scanned.timestamps)
-            yield from self._pace(1 if scanned.first else len(scanned.timestamps) / SCANNED_PER_STEP)
-        yield from self._pace(1 / BATCHES_PER_STEP + len(records) / BYTES_PER_STEP)
-        return newest
+        walk = yield from walk_in_steps(records, header)
+        # Many small batches share a step.
+        yield from self._pace(1 / BATCHES_PER_STEP + len(records) / BYTES_PER_STEP + header.records_count / SCANNED_PER_STEP)
+        if not header.records_count:  # Compaction has emptied the batch.
+            return NO_TIMESTAMP
+        return timestamp_of(header, walk.max_timestamp_delta)
 
     def _pace(self, work: float) -> Steps[None]:
         self._work += work
