@@ -63,5 +63,5 @@ def isolated_environment() -> dict[str, str]:
     """Return the variables of this process that the tests may see, and a default data directory that does not exist."""
     variables = {name: value for name, value in os.environ.items() if reaches_tests(name)}
     # Without this variable, a command that a test starts without --data would use the checkout's own data directory.
-    variables["BOARD_DATA"] = str(Path(tempfile.gettempdir(), f"board-tests-{secrets.token_hex(8)}"))
+    variables["BOARD_DATA"] = str(Path(tempfile.gettempdir(), f"board-tests-{secrets.token_hex(8)}", "data"))
     return variables

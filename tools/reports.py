@@ -7,6 +7,8 @@ from xml.etree import ElementTree
 from suites import Suite
 
 SLOWEST_SHOWN = 10
+# Of the tests that were skipped for the same reason, such as a missing compiler, the summary names this many.
+SKIPPED_SHOWN = 3
 
 
 @dataclass
@@ -48,6 +50,20 @@ def line(suite: Suite, outcome: Outcome) -> str:
     return f"{suite.name:20} {outcome.passed:6} passed {len(outcome.failures):4} failed {outcome.seconds:7.1f} s"
 
 
+def abridged(not_run: list[str]) -> list[str]:
+    """Return the first few entries for each reason, and a count of the others. An entry ends with its reason in parentheses."""
+    by_reason: dict[str, list[str]] = {}
+    for entry in not_run:
+        reason = entry.rpartition(" (")[2]
+        by_reason.setdefault(reason, []).append(entry)
+    lines = []
+    for entries in by_reason.values():
+        lines += entries[:SKIPPED_SHOWN]
+        if len(entries) > SKIPPED_SHOWN:
+            lines.append(f"and {len(entries) - SKIPPED_SHOWN} more for the same reason")
+    return lines
+
+
 def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> bool:
     """Print the summary, ending in `N passed, N failed`, and return whether all passed. `require_all` fails skipped tests."""
     times = {name: seconds for outcome in outcomes for name, seconds in outcome.times.items()}
@@ -59,7 +75,7 @@ def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> boo
     print("\n== summary ==")
     for name in failures:
         print(f"FAILED  {name}")
-    for name in not_run:
+    for name in abridged(not_run):
         print(f"{'FAILED, ' if require_all else ''}not run  {name}")
     passed, failed = sum(outcome.passed for outcome in outcomes), len(failures) + (len(not_run) if require_all else 0)
     print(f"{len(not_run)} not run; {remark}" if not_run else remark)

@@ -171,6 +171,18 @@ def test_skipped_test_fails_the_run_only_if_all_are_required(
     assert capsys.readouterr().out.splitlines()[-1] == "1 passed, 1 failed"
 
 
+def test_many_tests_that_are_skipped_for_one_reason_take_few_lines(capsys: pytest.CaptureFixture[str]) -> None:
+    skipped = [f"test_{number} (no compiler)" for number in range(100)]
+    outcome = run_tests.reports.Outcome(passed=1, not_run=[*skipped, "test_image (no engine)"])
+    assert run_tests.reports.summarize([outcome], "done", require_all=False)
+    assert capsys.readouterr().out.splitlines()[-5:-1] == [
+        "not run  test_2 (no compiler)",
+        "not run  and 97 more for the same reason",
+        "not run  test_image (no engine)",
+        "101 not run; done",
+    ]
+
+
 def test_arguments_select_suites_by_name_or_kind_and_the_rest_go_to_pytest(runner: types.ModuleType) -> None:
     plan = runner.parse(["good", "kind of empty", "-k", "mixed", "-x"])
     assert [suite.name for suite in plan.suites] == ["good", "empty"]
