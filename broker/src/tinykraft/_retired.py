@@ -1,6 +1,6 @@
 """Keeps removed public names importable for outside code. `_aliases` redirects their old paths here; the broker uses none."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any
 from uuid import UUID
 
@@ -13,7 +13,7 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.config import BrokerConfig
 from tinykraft.config.security import SecurityProtocol
-from tinykraft.log.decoding import decompressed, paced
+from tinykraft.log.decoding import RECORDS_PER_STEP, decompressed
 from tinykraft.log.file_names import LOG, OFFSET_INDEX, TIME_INDEX
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.producer_recovery import rebuild_aborted_in_steps, recall_unreplicated_in_steps
@@ -39,6 +39,7 @@ SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
 PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.check.interval.ms.
 LATE_SHARE_MAX = 0.05  # The share of retention.ms by which a segment was kept longer, to save reading it.
 CONNECTIONS = (Connection, MetricsConnection)  # The protocols in which a bug affects only one client.
+BYTES_PER_RECORD = 8192  # For `paced`, this many bytes count as one record.
 Appended = tuple[Partition, AppendInfo]  # Where a batch was appended.
 
 
@@ -70,3 +71,13 @@ Function = Callable[..., Any]
 def decoded(batch: Buffer, header: BatchHeader) -> Steps[Iterator[tuple[Record, bool]]]:
     """Return an iterator of a batch's records, as `paced` yields them. In a large batch the values are views, not copies."""
     return paced(read_records((yield from decompressed(batch, header)), header))
+
+
+def paced(records: Iterable[Record]) -> Iterator[tuple[Record, bool]]:
+    """Yield (record, ends_step), where `ends_step` tells the caller to yield to the event loop."""
+    cost = 0
+    for record in records:
+        cost += 1 + len(record.headers) + (len(record.key or b"") + len(record.value or b"")) // BYTES_PER_RECORD
+        yield record, cost >= RECORDS_PER_STEP
+        if cost >= RECORDS_PER_STEP:
+            cost = 0

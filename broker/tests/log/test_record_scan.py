@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tinykraft.log.record_scan import SCANNED_PER_STEP, scan_records, stored_records
+from tinykraft.log.record_scan import SCANNED_PER_STEP, list_records, scan_records
 from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, read_header
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import InvalidRecord, Record, read_records
@@ -59,7 +59,7 @@ def test_a_step_has_a_bounded_number_of_records_and_headers(count: int, headers:
 
 def test_the_stored_records_before_a_malformed_one_can_be_read() -> None:
     batch = build_batch([(b"a", b"1"), (b"b", b"2")], base_offset=7)
-    steps = stored_records(batch[HEADER_SIZE:-1], read_header(batch))
+    steps = list_records(batch[HEADER_SIZE:-1], read_header(batch))
     assert [record.key for record in next(steps)] == [b"a"]
     with pytest.raises(InvalidRecord, match="at offset 7, record 1 of 2 cannot be read"):
         next(steps)
@@ -69,9 +69,9 @@ def test_the_stored_records_before_a_malformed_one_can_be_read() -> None:
 def test_a_stored_timestamp_beyond_64_bits_is_refused(base: int, delta: int) -> None:
     batch = build_batch([Record(0, 0, b"", b""), Record(1, delta, b"", b"")])
     with pytest.raises(InvalidRecord, match="more than 64 bits"):
-        next(stored_records(batch[HEADER_SIZE:], read_header(batch)._replace(base_timestamp=base)))
+        next(list_records(batch[HEADER_SIZE:], read_header(batch)._replace(base_timestamp=base)))
 
 
 def test_large_stored_records_get_a_step_each() -> None:
     batch = build_batch([(b"k", bytes(1 << 20))] * 3)
-    assert [len(records) for records in stored_records(memoryview(batch)[HEADER_SIZE:], read_header(batch))] == [1, 1, 1]
+    assert [len(records) for records in list_records(memoryview(batch)[HEADER_SIZE:], read_header(batch))] == [1, 1, 1]

@@ -29,7 +29,7 @@ from tinykraft.log.validation import (
 )
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import CRC_START, BatchHeader, TimestampType, checksum, pack_header, read_header
-from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.builder import RecordBatchBuilder, build_batch
 from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, GZIP, LZ4, SNAPPY, compress
 from tinykraft_wire.record.records import Record, iter_records
 from tinykraft_wire.record.varint import write_varint
@@ -366,3 +366,11 @@ def test_the_quick_check_does_its_own_steps_and_those_that_it_is_granted(batch: 
     grants = iter([True, True])
     check = QuickCheck(lambda: next(grants, False))
     assert [check.passes(batch, RULES, NOW) for _ in range(QUICK_STEPS + 4)] == [True] * (QUICK_STEPS + 2) + [False, False]
+
+
+def test_timestamps_whose_difference_exceeds_64_bits_are_not_converted() -> None:
+    builder = RecordBatchBuilder(delete_horizon_ms=0)  # Makes 0 the base timestamp, which the conversion replaces with -1.
+    builder.append(-1, None, None)
+    builder.append(TIMESTAMP_BOUND_NONE, None, None)
+    converting = rules(compression=Compression(GZIP), timestamp_after_max_ms=TIMESTAMP_BOUND_NONE)
+    assert "too far apart" in refusal(builder.build(), converting).message

@@ -24,7 +24,7 @@ from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import decompressed
 from tinykraft.log.filtered_batch import FilteredBatch
 from tinykraft.log.producer_state import NO_OFFSET
-from tinykraft.log.record_scan import stored_records
+from tinykraft.log.record_scan import list_records
 from tinykraft.log.transactions import AbortedTransaction
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class NewestOffsets:
         if header.last_offset >= self.end_offset and not (is_aborted or header.is_control):
             payload = yield from decompressed(batch, header)
             records_left = header.records_count
-            for records in stored_records(payload, header):
+            for records in list_records(payload, header):
                 self._map(records, header.base_offset)
                 records_left -= len(records)
                 if records_left:
@@ -91,7 +91,7 @@ class NewestOffsets:
             key = record.key
             offset = base_offset + record.offset_delta
             if key is not None and offset >= self.end_offset:
-                self._newest[_digest(key)] = offset
+                self._newest[key if len(key) < HASH_BYTES else _hash(key)] = offset
 
     def _fill(self) -> bool:
         """Update `is_full`, and return it."""
@@ -99,7 +99,7 @@ class NewestOffsets:
         return self.is_full
 
     def has_newer(self, key: bytes, offset: int) -> bool:
-        return self._newest.get(_digest(key), NO_OFFSET) > offset
+        return self._newest.get(key if len(key) < HASH_BYTES else _hash(key), NO_OFFSET) > offset
 
 
 class Compaction:
@@ -148,7 +148,7 @@ class Compaction:
         kept = FilteredBatch(header)
         if not is_aborted:
             payload = yield from decompressed(batch, header)
-            for step, records in enumerate(stored_records(payload, header)):
+            for step, records in enumerate(list_records(payload, header)):
                 if step:
                     yield
                 kept.add(payload, self._staying(records, header.base_offset, expired=expired))
@@ -182,7 +182,7 @@ class Compaction:
             return batch
         marker = FilteredBatch(header)
         payload = yield from decompressed(batch, header)
-        for records in stored_records(payload, header):
+        for records in list_records(payload, header):
             marker.add(payload, records)
         return (yield from marker.build(horizon_ms))
 
@@ -219,6 +219,6 @@ class Compaction:
         return last == header.last_offset
 
 
-def _digest(key: bytes) -> bytes:
-    """Return a short key itself, and a hash of a long one. The lengths differ, so a hash never equals a short key."""
-    return key if len(key) < HASH_BYTES else blake2b(key, digest_size=HASH_BYTES).digest()
+def _hash(key: bytes) -> bytes:
+    """Return what stands for a long key in the map. It never equals a short key, because it is longer."""
+    return blake2b(key, digest_size=HASH_BYTES).digest()

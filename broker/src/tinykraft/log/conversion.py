@@ -4,7 +4,7 @@ Only the codec, the length and the checksum change, unless the records' offsets 
 record's (`renumber`). Batches from replication and compaction keep their codec.
 """
 
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import (
@@ -12,18 +12,18 @@ from tinykraft_wire.record.batch import (
     DELETE_HORIZON_FLAG,
     HEADER_SIZE,
     LOG_OVERHEAD,
+    NO_TIMESTAMP,
     BatchHeader,
     Buffer,
-    read_header,
     stamp,
 )
-from tinykraft_wire.record.builder import builder_like
 from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD, compress_in_parts
-from tinykraft_wire.record.records import read_records
+from tinykraft_wire.record.records import InvalidRecord
+from tinykraft_wire.record.varint import read_varint, write_varint
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import paced
 from tinykraft.log.log_config import LogConfig
+from tinykraft.log.record_scan import TIMESTAMP_MAX, TIMESTAMP_MIN, list_records, timestamp_of
 
 # Higher levels need up to 700 MB for one batch, and clearing that memory would block the event loop for a second.
 ZSTD_LEVEL_MAX = 19
@@ -50,13 +50,35 @@ def compression_of(config: LogConfig) -> Compression | None:
 
 def renumber(records: bytes | memoryview, header: BatchHeader) -> Steps[tuple[BatchHeader, memoryview]]:
     """Return the header and the uncompressed records of a batch, with offset deltas that count up from 0."""
-    builder = builder_like(header._replace(attributes=header.attributes & ~CODEC_MASK), None)
-    for record, ends_step in paced(read_records(records, header)):
-        builder.append(record.timestamp, record.key, record.value, record.headers)
-        if ends_step:
+    batch = bytearray(HEADER_SIZE)  # Room for the header.
+    base_timestamp = max_timestamp = NO_TIMESTAMP
+    index = 0
+    for listed in list_records(records, header):
+        if index:
             yield
-    batch = builder.build()
-    return read_header(batch), memoryview(batch)[HEADER_SIZE:]
+        else:
+            base_timestamp = timestamp_of(header, listed[0].timestamp_delta)
+        for record in listed:
+            timestamp = timestamp_of(header, record.timestamp_delta)
+            if not TIMESTAMP_MIN <= timestamp - base_timestamp <= TIMESTAMP_MAX:
+                raise InvalidRecord(f"the timestamps {base_timestamp} and {timestamp} are too far apart for one batch")
+            max_timestamp = max(max_timestamp, timestamp)
+            fields = bytearray(1)  # The unused attributes.
+            write_varint(fields, timestamp - base_timestamp)
+            write_varint(fields, index)
+            _, after_offset = read_varint(cast("bytes", records), record.after_timestamp)
+            fields += records[after_offset : record.end]
+            write_varint(batch, len(fields))
+            batch += fields
+            index += 1
+    header = header._replace(
+        batch_length=len(batch) - LOG_OVERHEAD,
+        attributes=header.attributes & ~(CODEC_MASK | DELETE_HORIZON_FLAG),
+        last_offset_delta=index - 1,
+        base_timestamp=base_timestamp,
+    )
+    header, _ = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
+    return header, memoryview(batch)[HEADER_SIZE:]
 
 
 def convert(

@@ -1,20 +1,16 @@
-"""Decompresses and decodes clients' records in short steps (`clock.slices`), and sets the limits for that work.
+"""Decompresses clients' records in short steps (`clock.slices`), and sets the limits for decoding them.
 
 A batch of one megabyte can have ten thousand records, and a compressed one millions: too many for one turn of the event loop. So
-these functions are generators (`Steps`): each `yield` ends a step and lets the event loop serve other requests.
+the work is done by generators (`Steps`): each `yield` ends a step and lets the event loop serve other requests.
 """
-
-from collections.abc import Iterable, Iterator
 
 from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, Buffer
 from tinykraft_wire.record.compression import NONE, SNAPPY, TooLarge, decompress, decompress_into
-from tinykraft_wire.record.records import Record
 
 from tinykraft.clock.slices import Steps
 
-# This many records take less than a millisecond. Each record header, and every `BYTES_PER_RECORD` bytes, count as one record.
+# Listing and using this many records takes less than a millisecond. Headers and large records count extra (`record_walk`).
 RECORDS_PER_STEP = 100
-BYTES_PER_RECORD = 8192
 # The most that is decompressed in one step. A larger batch goes to the thread of `decompressor`.
 DECOMPRESSED_PER_STEP_BYTES = 2 << 20
 # The most requests that decode records at the same time. Each holds one decompressed batch in memory.
@@ -51,13 +47,3 @@ def decompressed_at_once(batch: Buffer, header: BatchHeader) -> bytes | memoryvi
         return bytes(buffer[: decompress_into(codec, payload, buffer)])
     finally:
         _spare_buffers.append(buffer)
-
-
-def paced(records: Iterable[Record]) -> Iterator[tuple[Record, bool]]:
-    """Yield (record, ends_step), where `ends_step` tells the caller to yield to the event loop."""
-    cost = 0
-    for record in records:
-        cost += 1 + len(record.headers) + (len(record.key or b"") + len(record.value or b"")) // BYTES_PER_RECORD
-        yield record, cost >= RECORDS_PER_STEP
-        if cost >= RECORDS_PER_STEP:
-            cost = 0

@@ -11,7 +11,7 @@ from tinykraft_wire.record.compression import LZ4, compress_in_parts
 from tinykraft_wire.record.varint import write_varint
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.record_scan import TIMESTAMP_MIN, stored_records, timestamp_of
+from tinykraft.log.record_scan import TIMESTAMP_MIN, list_records, timestamp_of
 
 if TYPE_CHECKING:
     from tinykraft.log.record_walk import WalkedRecord
@@ -65,7 +65,7 @@ def _with_base_timestamp(payload: memoryview, header: BatchHeader, base_timestam
     result = bytearray()
     old_delta = None
     first_fields = bytearray()  # The attributes and the new delta. Consecutive records usually have the same.
-    for step, records in enumerate(stored_records(payload, header)):
+    for step, records in enumerate(list_records(payload, header)):
         if step:
             yield
         for record in records:

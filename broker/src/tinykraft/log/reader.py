@@ -16,7 +16,7 @@ from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import decompressed
 from tinykraft.log.file_slice import Batches, FileSlice
-from tinykraft.log.record_scan import stored_records, timestamp_of
+from tinykraft.log.record_scan import list_records, timestamp_of
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
@@ -189,7 +189,7 @@ def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offs
     """Decode the batches in steps, and return the first record in `offsets` at or after `timestamp`, or None."""
     for header, batch in batches:
         payload = yield from decompressed(batch, header)
-        for step, records in enumerate(stored_records(payload, header)):
+        for step, records in enumerate(list_records(payload, header)):
             if step:
                 yield
             for record in records:

@@ -48,8 +48,8 @@ def walk_in_steps(data: bytes | memoryview, header: BatchHeader) -> Steps["Recor
     return walk
 
 
-def stored_records(data: bytes | memoryview, header: BatchHeader) -> Iterator[list["WalkedRecord"]]:
-    """Yield the records of a batch from a log, one step's worth at a time. No list is empty.
+def list_records(data: bytes | memoryview, header: BatchHeader) -> Iterator[list["WalkedRecord"]]:
+    """Yield a batch's records, one step's worth at a time. No list is empty.
 
     The batch may have been stored unchecked. The records before a malformed one are still yielded.
     """

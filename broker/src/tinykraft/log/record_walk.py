@@ -13,7 +13,7 @@ Python can run this file as it is, and Cython compiles it with the C types in `r
 every index. To keep them equal on every input:
 - Every number must fit 64 bits with a sign, because C does not notice an overflow. So only callers add a delta to its base.
 - A position only grows, so no index is negative.
-- A new attribute or argument needs its type in the .pxd file.
+- A new attribute, argument or numeric variable needs its type in the .pxd file.
 """
 
 from tinykraft_wire.record.records import HEADERS_MAX, InvalidRecord
@@ -138,7 +138,8 @@ class RecordWalk:
             self.all_have_keys = False
         else:
             if record is not None:
-                record.key = bytes(self._payload[at : at + (raw_key_length >> 1)])
+                key = self._payload[at : at + (raw_key_length >> 1)]
+                record.key = key if isinstance(key, bytes) else bytes(key)  # A view would keep the payload in memory.
             at += raw_key_length >> 1
 
         raw_value_length = data[at]
