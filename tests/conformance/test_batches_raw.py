@@ -106,6 +106,13 @@ def test_a_payload_that_kafkas_codecs_cannot_read_is_refused(raw: Raw, led_topic
         assert code(produce(raw, topic, sealed(payload, 2, codec, now))) in REFUSED, (codec, payload)
 
 
+def test_concatenated_streams_are_stored(raw: Raw, led_topic: MakeTopic, now: int) -> None:
+    topic = led_topic()
+    for codec in (GZIP, SNAPPY, ZSTD):
+        sent = sealed(compress(codec, record()) + compress(codec, record(1)), 2, codec, now)
+        assert stored(raw, topic, produce(raw, topic, sent)) == sent
+
+
 def test_wrong_offset_deltas_are_kept_refused_or_corrected(raw: Raw, led_topic: MakeTopic, now: int) -> None:
     topic, converting, records = led_topic(), led_topic(compression_type="snappy"), record(1) + record(0)
     plain, zipped = (sealed(compress(codec, records), 2, codec, now) for codec in (NONE, GZIP))

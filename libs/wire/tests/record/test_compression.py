@@ -84,6 +84,17 @@ def test_lz4_data_is_exchanged_with_another_library(sample: str) -> None:
 
 @needs_lz4
 @pytest.mark.full
+def test_concatenated_snappy_streams_are_all_decompressed_within_one_limit() -> None:
+    header = compress(SNAPPY, b"")
+    packed = compress(SNAPPY, b"first ") + header + compress(SNAPPY, b"second")
+    assert decompress(SNAPPY, packed) == b"first second"
+    with pytest.raises(CompressionError, match="larger than 11 bytes"):
+        decompress(SNAPPY, packed, 11)
+    for damaged_header in (header[:-1], header[:8] + bytes(8)):
+        with pytest.raises(CompressionError, match="ends within"):
+            decompress(SNAPPY, packed + damaged_header)
+
+
 def test_lz4_has_independent_blocks() -> None:
     """Kafka's reader rejects linked blocks."""
     import lz4.frame

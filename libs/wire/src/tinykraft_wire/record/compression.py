@@ -156,7 +156,11 @@ def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:
     while position < len(data):
         start = position + 4  # Each block is preceded by its length in four bytes.
         end = start + int.from_bytes(data[position:start], "big")
-        if start > len(data) or end > len(data):
+        if end > len(data):
+            # Streams can be concatenated, each with its header. Read as a length, its magic exceeds any batch.
+            if _is_further_header(bytes(data[position : position + len(_XERIAL_HEADER)])):
+                position += len(_XERIAL_HEADER)
+                continue
             raise CompressionError(f"snappy data ends within the block at byte {position}")
         total += _snappy_length(data[start:end])
         if total > limit_bytes:
@@ -164,6 +168,14 @@ def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:
         parts.append(bytes(cramjam.snappy.decompress_raw(data[start:end])))
         position = end
     return b"".join(parts)
+
+
+def _is_further_header(header: bytes) -> bool:
+    """Whether these bytes begin another stream. Like snappy-java, this checks the version of all headers but the first."""
+    if len(header) < len(_XERIAL_HEADER) or not header.startswith(_XERIAL_MAGIC):
+        return False
+    version = header.removeprefix(_XERIAL_MAGIC)[:4]
+    return int.from_bytes(version, "big", signed=True) >= 1
 
 
 def _decompress_snappy_block(block: memoryview, limit_bytes: int) -> bytes:
