@@ -23,6 +23,11 @@ def matches(pattern: str, text: str) -> bool:
     ("pattern", "matching", "others"),
     [
         ("orders-.*", ["orders-", "orders-7"], ["order", "my-orders-7", "orders-\n"]),
+        (r"\p{Latin}+\p{Common}", ["AZazé-", "a1"], ["a", "@-", "[-", "λ-"]),
+        (r"[\p{Greek}\p{Hangul}]\P{Han}", ["λa", "한a"], ["aa", "λ漢"]),
+        (r"\pC", ["\0"], ["\uffff"]),
+        (r"(?i)\x{212A}", ["k", "K"], ["s"]),  # the Kelvin sign
+        ("a{2}(?i)+", ["aaaa"], ["aaa"]),
         ("a|", ["a", ""], ["aa"]),
         ("(?s)a.", ["a\n"], ["a"]),
         ("(?i)ab(?-i)c", ["ABc"], ["abC"]),
@@ -79,7 +84,7 @@ def test_results_match_the_re_module_for_random_patterns(monkeypatch: pytest.Mon
         ("[[:vowel:]]", "no class"),
         (r"(a)\1", r"has no \1"),
         ("(?=a)", "no such group"),
-        (r"\p{Greek}", "no general category"),
+        (r"\p{Klingon}", "no general category or script"),
         (r"\x{110000}", "no character"),
         ("(a{1000}){1000}", "more than 5000"),
         pytest.param("a" * 2001, "more than 2000", id="long"),
@@ -89,6 +94,21 @@ def test_results_match_the_re_module_for_random_patterns(monkeypatch: pytest.Mon
 def test_invalid_pattern_is_rejected_with_the_reason(pattern: str, why: str) -> None:
     with pytest.raises(PatternError, match=re.escape(why)):
         Pattern(pattern)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "text", "why"),
+    [
+        ("(?P<n>a)|(?<n>b)", "b", "two groups have the name n"),
+        ("a{1,1234567890}", "a{1,1234567890}", "no count"),
+        ("[[:a-z:]]", "b]", "no class"),
+        ("{+", "{{", "nothing to repeat"),
+    ],
+)
+def test_a_harmless_mistake_is_refused_only_if_strict(pattern: str, text: str, why: str) -> None:
+    assert matches(pattern, text)
+    with pytest.raises(PatternError, match=why):
+        Pattern(pattern, is_strict=True)
 
 
 def test_pattern_prone_to_backtracking_takes_a_linear_number_of_steps() -> None:

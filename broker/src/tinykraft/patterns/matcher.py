@@ -18,8 +18,8 @@ START: Ways = frozenset({0})
 class Pattern:
     """A compiled regular expression. Raises PatternError if `text` is not a supported pattern."""
 
-    def __init__(self, text: str) -> None:
-        self._program = translate(text)
+    def __init__(self, text: str, *, is_strict: bool = False) -> None:
+        self._program = translate(text, is_strict=is_strict)
         self._length = len(text)
         self._has_positions = any(instruction.at for instruction in self._program)
         self._transitions: dict[tuple[Ways, str, str], Ways] = {}

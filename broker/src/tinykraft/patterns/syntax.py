@@ -1,7 +1,6 @@
 """Compiles a regular expression in RE2's syntax into an NFA program for `matcher`, by Thompson's construction.
 
-Groups capture nothing, so greedy and lazy repetitions are equivalent. Unicode scripts such as Greek are not supported, because
-Python has no table of them. The constants below limit the size of a pattern.
+Groups capture nothing, so greedy and lazy repetitions are equivalent. The constants below limit the size of a pattern.
 """
 
 import re
@@ -32,6 +31,8 @@ POSIX_CLASSES = {
     "xdigit": frozenset(string.hexdigits),
 }
 CONTROLS = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
+# Two ASCII letters have a third form under case folding.
+THIRD_CASES = {"k": "\N{KELVIN SIGN}", "s": "\N{LATIN SMALL LETTER LONG S}"}
 # Zero-width assertions, as tests of the characters before and after a position. "" stands for either end of the text.
 POSITIONS: dict[str, Callable[[str, str], bool]] = {
     r"\A": lambda before, after: before == "",
@@ -45,13 +46,16 @@ POSITIONS: dict[str, Callable[[str, str], bool]] = {
 POSITION = re.compile(r"\\[AzbB]|[$^]")
 REPETITION = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})\??")  # * + ? {n} {n,} {n,m}, maybe lazy
 FLAGS = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")  # (?i-s) or (?i-s: with the groups: on, off, closing character
-GROUP = re.compile(r"\((?:\?P?<[0-9A-Za-z_]+>|(?!\?))")  # ( or (?P<name> or (?<name>
+GROUP = re.compile(r"\((?:\?P?<([0-9A-Za-z_]+)>|(?!\?))")  # ( or (?P<name> or (?<name>
 QUOTED = re.compile(r"\\Q(.*?)(?:\\E|\Z)", re.DOTALL)  # \Q literal text \E
 NAMED_CLASS = re.compile(r"\\([dswDSW])|\\([pP])(?:\{(\^?)(\w*)\}|(\w))")  # \d \W, or Unicode: \pL \p{Lu} \P{^Lu}
 POSIX_CLASS = re.compile(r"\[:(\^?)(\w*):\]")  # [:alpha:] or [:^alpha:]
 CATEGORY = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?|Any")
 NUMBER = re.compile(r"\\(?:(0[0-7]{0,2}|[1-7][0-7]{1,2})|x([0-9A-Fa-f]{2})|x\{([0-9A-Fa-f]+)\})")  # \101 \x41 \x{41}
 RANGE = re.compile(r"-(?!\])")  # The dash of a-z; before ] it is a literal.
+# RE2 refuses these two, which are otherwise read as literal text.
+HUGE_REPETITION = re.compile(r"\{(0|[1-9][0-9]*)(,(0|[1-9][0-9]*)?)?\}")  # A count that is too long for REPETITION.
+MALFORMED_POSIX_CLASS = re.compile(r"\[(?=:).*?:\]", re.DOTALL)  # From [: to the next :]
 Test = Callable[[str], bool]
 
 
@@ -70,11 +74,14 @@ class Instruction(NamedTuple):
 Program = list[Instruction]
 
 
-def translate(pattern: str) -> Program:
-    """Compile a pattern, or raise PatternError. A text matches if it leads from the first instruction to just past the last."""
+def translate(pattern: str, *, is_strict: bool = False) -> Program:
+    """Compile a pattern, or raise PatternError. A text matches if it leads from the first instruction to just past the last.
+
+    With `is_strict`, harmless mistakes are refused too, as in Kafka. One example is a group name that is used twice.
+    """
     if len(pattern) > LENGTH_MAX:
         raise PatternError(f"it has {len(pattern)} characters, more than {LENGTH_MAX}")
-    parser = _Parser(pattern)
+    parser = _Parser(pattern, is_strict=is_strict)
     program = parser.alternatives(0)
     if parser.position < len(pattern):
         parser.fail("a ) closes no group")
@@ -82,7 +89,9 @@ def translate(pattern: str) -> Program:
 
 
 class _Parser:
-    def __init__(self, pattern: str) -> None:
+    def __init__(self, pattern: str, *, is_strict: bool) -> None:
+        self._is_strict = is_strict
+        self._group_names: set[str] = set()
         self.pattern = pattern
         self.position = 0
         self.flags: frozenset[str] = frozenset()
@@ -130,15 +139,21 @@ class _Parser:
         program: Program = []
         # The start of the piece that a following repetition would apply to.
         last: int | None = None
+        follows_repetition = False
         while self._peek() not in ("", "|", ")"):
+            # RE2 also takes a literal { for a repetition here.
+            is_brace = self._is_strict and self._peek() == "{"
             if repetition := self._take(REPETITION):
-                if last is None:
+                if last is None or follows_repetition:
                     self.fail(f"{repetition[0]} has nothing to repeat")
-                program[last:], last = self._repeated(program[last:], repetition), None
+                program[last:] = self._repeated(program[last:], repetition)
+            elif is_brace and self._take(HUGE_REPETITION):
+                self.fail(f"a repetition has no count from 0 to {REPEAT_MAX}")
             else:
                 for piece in self._pieces(depth):
                     last = len(program)
                     program += piece
+            follows_repetition = repetition is not None or is_brace
             self._check_size(len(program))
         return program
 
@@ -170,8 +185,8 @@ class _Parser:
             self.flags = outer.union(flags[1]).difference(flags[2] or "")
             if flags[3] == ")":
                 return []
-        elif not self._take(GROUP):
-            self.fail("RE2 has no such group")
+        else:
+            self._open_group()
         if depth >= DEPTH_MAX:
             self.fail(f"groups are nested more than {DEPTH_MAX} deep")
         program = self.alternatives(depth + 1)
@@ -179,6 +194,16 @@ class _Parser:
             self.fail("a ) is missing")
         self.flags = outer
         return [program]
+
+    def _open_group(self) -> None:
+        group = self._take(GROUP)
+        if group is None:
+            self.fail("RE2 has no such group")
+        name = group[1]
+        if name and self._is_strict:
+            if name in self._group_names:
+                self.fail(f"two groups have the name {name}")
+            self._group_names.add(name)
 
     # Single characters.
 
@@ -198,6 +223,8 @@ class _Parser:
             if posix[2] not in POSIX_CLASSES:
                 self.fail(f"{posix[0]} is no class")
             return self._folded(POSIX_CLASSES[posix[2]].__contains__, negated=bool(posix[1]))
+        if self._is_strict and self._take(MALFORMED_POSIX_CLASS):
+            self.fail("the text from [: to :] is no class")
         if named := self._named_class():
             return named
         low = high = self._character()
@@ -211,11 +238,20 @@ class _Parser:
             return None
         if named[1]:
             return self._folded(PERL_CLASSES[named[1].lower()].__contains__, negated=named[1].isupper())
-        category = named[5] or named[4]
-        if not CATEGORY.fullmatch(category):
-            self.fail(f"{named[0]} is no general category of Unicode, such as \\pL or \\p{{Lu}}")
-        prefix, negated = category.removeprefix("Any"), (named[2] == "P") != bool(named[3])
-        return self._folded(lambda character: unicodedata.category(character).startswith(prefix), negated=negated)
+        negated = (named[2] == "P") != bool(named[3])
+        return self._folded(self._unicode_class(named[5] or named[4]), negated=negated)
+
+    def _unicode_class(self, name: str) -> Test:
+        if name == "C":  # In RE2 it lacks the unassigned code points.
+            return lambda character: unicodedata.category(character) in ("Cc", "Cf", "Co", "Cs")
+        if CATEGORY.fullmatch(name):
+            prefix = name.removeprefix("Any")
+            return lambda character: unicodedata.category(character).startswith(prefix)
+        from tinykraft.patterns.scripts import SCRIPTS, script_test  # noqa: PLC0415 - few patterns need this table
+
+        if name not in SCRIPTS:
+            self.fail(f"{name!r} is no general category or script of Unicode 6.0, as in \\p{{Lu}} or \\p{{Greek}}")
+        return script_test(name)
 
     def _character(self) -> str:
         if number := self._take(NUMBER):
@@ -234,6 +270,9 @@ class _Parser:
         """Wrap a character test with negation and, under the flag `i`, case folding."""
         if "i" not in self.flags:
             return lambda character: test(character) != negated
-        return lambda character: (
-            any(len(case) == 1 and test(case) for case in (character, character.lower(), character.upper())) != negated
-        )
+        return lambda character: any(map(test, _cases(character))) != negated
+
+
+def _cases(character: str) -> list[str]:
+    lower = character.lower()
+    return [case for case in (character, lower, character.upper(), THIRD_CASES.get(lower, "")) if len(case) == 1]

@@ -120,7 +120,7 @@ def test_nothing_is_written_for_a_member_that_has_left_meanwhile() -> None:
 
 def test_a_stored_pattern_that_only_kafka_understands_matches_nothing(caplog: pytest.LogCaptureFixture) -> None:
     scene = Scene()
-    assert partitions(join(scene, "a", r"\p{Greek}|t")) == set()
+    assert partitions(join(scene, "a", "(a{100}){100}|t")) == set()
     assert "matches no topic" in caplog.text
 
 

@@ -35,7 +35,9 @@ UNCHANGED_TIMEOUT = -1
 WAITING_INTERVAL_MS = 250
 
 
-def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assignors: Collection[str]) -> None:
+def check_heartbeat(
+    request: ConsumerGroupHeartbeatRequest, version: int, assignors: Collection[str], *, is_strict: bool = False
+) -> None:
     """Raises KafkaError for a request that no group could accept."""
     epoch = request.member_epoch
     needs_id = version >= OWN_MEMBER_ID_SINCE or epoch > JOIN_EPOCH or epoch == LEAVE_EPOCH
@@ -49,7 +51,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
         reason = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
         raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, reason)
     if request.subscribed_topic_regex and epoch == JOIN_EPOCH:  # An invalid join must not create or upgrade a group.
-        check_regex(request.subscribed_topic_regex)
+        check_regex(request.subscribed_topic_regex, is_strict=is_strict)
 
 
 def _invalid_for_epoch(request: ConsumerGroupHeartbeatRequest) -> str | None:
@@ -112,7 +114,7 @@ class Heartbeats:
             before = consumers.known_member(group, request.member_id, request.instance_id)
             _check_epoch(before, request.member_epoch, owned)
             if request.subscribed_topic_regex:
-                check_regex(request.subscribed_topic_regex)
+                check_regex(request.subscribed_topic_regex, is_strict=consumers.node.config.value("request.strict.enable"))
         member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)  # Reconcile.
         interval = consumers.setting(group, "heartbeat.interval.ms")
         regex = member.subscribed_topic_regex

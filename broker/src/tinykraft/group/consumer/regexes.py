@@ -23,9 +23,9 @@ SHOWN_OF_REGEX = 500  # How many characters of a pattern a message quotes, so th
 Visible = Callable[[str], bool]  # Takes a topic name, and returns whether the ACLs let the client describe that topic.
 
 
-def check_regex(regex: str) -> None:
+def check_regex(regex: str, *, is_strict: bool = False) -> None:
     try:
-        translate(regex)
+        translate(regex, is_strict=is_strict)
     except PatternError as error:
         why = f"SubscribedTopicRegex `{regex[:SHOWN_OF_REGEX]}` is not a valid regular expression: {error}."
         raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, why) from None

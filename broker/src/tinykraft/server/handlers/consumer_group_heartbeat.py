@@ -24,7 +24,8 @@ def handle(
         return heartbeat_error(KafkaError(ErrorCode.UNSUPPORTED_VERSION, why))
     try:
         check_subscribed(request.subscribed_topic_names or [], context, broker)  # The client must be allowed to describe them.
-        check_heartbeat(request, context.api_version, broker.config.value("group.consumer.assignors"))
+        assignors = broker.config.value("group.consumer.assignors")
+        check_heartbeat(request, context.api_version, assignors, is_strict=broker.config.value("request.strict.enable"))
         heartbeats = broker.groups.runtime.find(request.group_id).heartbeats  # Raises unless this broker coordinates the group.
     except KafkaError as error:
         return heartbeat_error(error)

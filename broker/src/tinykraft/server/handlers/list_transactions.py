@@ -19,8 +19,9 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
     runtime = broker.transactions.runtime
     if runtime.is_loading:
         return ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+    is_strict = broker.config.value("request.strict.enable")
     try:
-        pattern = Pattern(request.transactional_id_pattern) if request.transactional_id_pattern else None
+        pattern = Pattern(request.transactional_id_pattern, is_strict=is_strict) if request.transactional_id_pattern else None
     except PatternError as error:
         # The response has no field for a message, so log the reason.
         broker.missing.note(context, f"its pattern for transactional ids is not one that this broker takes: {str(error)[:200]!r}")

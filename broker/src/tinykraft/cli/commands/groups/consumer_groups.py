@@ -54,7 +54,7 @@ def _group_ids(cluster: Cluster, options: argparse.Namespace) -> list[str]:
 def _validate_regex(regex: str) -> int:
     """Print whether the pattern is valid. As with Kafka's tool, the exit status is 0 either way."""
     try:
-        translate(regex)  # The broker's own parser of subscription patterns.
+        translate(regex, is_strict=True)  # The broker's own parser of subscription patterns.
     except PatternError as error:
         print(f"The regular expression `{regex}` is invalid: {error}.")
     else:
