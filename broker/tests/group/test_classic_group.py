@@ -219,3 +219,13 @@ def test_member_is_waiting_during_sync_and_during_a_join_unless_it_is_new() -> N
     assert not joiner.is_waiting
     joiner.join_reply, joiner.sync_reply = None, print
     assert joiner.is_waiting
+
+
+@pytest.mark.parametrize(("is_strict", "successors"), [(False, ["c", "b"]), (True, ["a", "b"])])
+def test_the_next_leader_is_the_oldest_member_unless_hashes_decide(is_strict: bool, successors: list[str]) -> None:
+    group = group_of(*map(member, "dcba"))
+    group.remove("d", is_strict=is_strict)
+    assert group.leader_id == successors[0]
+    group.members[group.leader_id].join_reply = None
+    assert group.elect_joined_leader(is_strict=is_strict)
+    assert group.leader_id == successors[1]

@@ -162,15 +162,23 @@ class ClassicGroup:
         if self.leader_id is None:
             self.leader_id = member.member_id
 
-    def remove(self, member_id: str) -> Member | None:
-        """Remove a member. If it was the leader, the oldest remaining member becomes the leader."""
+    def remove(self, member_id: str, *, is_strict: bool = False) -> Member | None:
+        """Remove a member. If it was the leader, the first of the `_successors` becomes the leader."""
         member = self.members.pop(member_id, None)
         self.pending_sync.pop(member_id, None)
         if member is not None and member.instance_id is not None:
             self.static_members.pop(member.instance_id, None)
         if self.leader_id == member_id:
-            self.leader_id = next(iter(self.members), None)
+            self.leader_id = next(iter(self._successors(is_strict=is_strict)), None)
         return member
+
+    def _successors(self, *, is_strict: bool) -> Iterable[str]:
+        """Return the member ids, oldest first. A strict broker orders them by hash as Kafka does, so that any member may lead."""
+        if not is_strict:
+            return self.members
+        from tinykraft.metadata.quota_order import DEFAULT_MAP_SIZE, in_map_order, string_hash  # noqa: PLC0415 - not at the start
+
+        return in_map_order(self.members, string_hash, DEFAULT_MAP_SIZE)
 
     def replace_static(self, member: Member, new_member_id: str) -> None:
         """Give a restarted static member its new member id, keeping its position in the group."""
@@ -193,12 +201,13 @@ class ClassicGroup:
     def all_have_joined(self) -> bool:
         return not self.pending_members and all(member.join_reply is not None for member in self.members.values())
 
-    def elect_joined_leader(self) -> bool:
+    def elect_joined_leader(self, *, is_strict: bool = False) -> bool:
         """Elect a member that has joined as leader; False when none has (all are absent static members)."""
         if self.leader_id is None:
             return False
         if self.members[self.leader_id].join_reply is None:
-            joined = next((member.member_id for member in self.members.values() if member.join_reply is not None), None)
+            successors = self._successors(is_strict=is_strict)
+            joined = next((member_id for member_id in successors if self.members[member_id].join_reply is not None), None)
             if joined is None:
                 return False
             self.leader_id = joined

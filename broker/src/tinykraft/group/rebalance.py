@@ -48,6 +48,7 @@ class Rebalance:
         self._shard = shard
         self._clock = clock
         self._initial_delay_ms: int = config.value("group.initial.rebalance.delay.ms")
+        self._is_strict: bool = config.value("request.strict.enable")
         self.timers = GroupTimers(clock, lambda group, member: self.remove(group, member, "its session expired"), shard.journal)
 
     # The join phase.
@@ -103,8 +104,8 @@ class Rebalance:
         # Remove the members that did not rejoin in time. Static members (with an instance id) stay until their sessions expire.
         for member in [m for m in group.members.values() if m.join_reply is None and m.instance_id is None]:
             self.timers.stop_session(member)
-            group.remove(member.member_id)
-        if group.members and not group.elect_joined_leader():
+            group.remove(member.member_id, is_strict=self._is_strict)
+        if group.members and not group.elect_joined_leader(is_strict=self._is_strict):
             # Only static members remain, and none has rejoined, so wait for another rebalance timeout.
             self.timers.set_join(group, group.rebalance_timeout_ms, lambda: self._complete_join(group))
             return
@@ -191,7 +192,7 @@ class Rebalance:
             return
         for member in late:
             self.timers.stop_session(member)
-            group.remove(member.member_id)
+            group.remove(member.member_id, is_strict=self._is_strict)
         self._prepare(group, f"{len(late)} members did not sync in time")
 
     def remove(self, group: ClassicGroup, member: Member, why: str) -> None:
@@ -209,4 +210,4 @@ class Rebalance:
         reply, member.sync_reply = member.sync_reply, None
         if reply is not None:
             reply(SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
-        group.remove(member.member_id)
+        group.remove(member.member_id, is_strict=self._is_strict)
