@@ -541,7 +541,7 @@ BROKER_SETTINGS = (
         low=0,
     ),
     Setting("log.record.validation.enable", "boolean", True, "Check every produced record, as Apache Kafka always does."),
-    Setting("request.strict.enable", "boolean", False, "Also refuse the harmless requests that Apache Kafka refuses."),
+    Setting("request.strict.enable", "boolean", False, "Refuse harmless requests and cut fetches, as Apache Kafka does."),
     Setting("auto.leader.rebalance.enable", "boolean", True, "Move leadership back to preferred leaders."),
     Setting("leader.imbalance.check.interval.seconds", "long", 300, "Interval of checks for preferred leaders.", low=1),
     Setting("controlled.shutdown.enable", "boolean", True, "Move leadership to other brokers before a shutdown."),

@@ -35,7 +35,10 @@ class FileSlice:
         return self._file.get()
 
     def part(self, begin: int, end: int) -> "FileSlice":
-        """Return a sub-range. Call this before the event loop runs again: a part of a stale slice would not be stale itself."""
+        """Return a range of the same file, counted from this slice's start.
+
+        Call this before the event loop runs again: a part of a stale slice would not be stale itself.
+        """
         return FileSlice(self._file, self.position + begin, end - begin, self._on_unreadable)
 
     def sent(self, count: int) -> None:
@@ -62,5 +65,5 @@ class FileSlice:
         self._on_unreadable(self.position, error)
 
 
-# Whole record batches for a response: usually an unread range of their file, or bytes if they had to be read already.
+# Record batches for a response: usually an unread range of their file, or bytes if they had to be read already.
 Batches = FileSlice | bytes

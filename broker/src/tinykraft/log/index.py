@@ -120,6 +120,11 @@ class OffsetIndex(_Index):
         found = self._count_up_to(1, position)
         return self.entry(found - 1)[1] if found else 0
 
+    def offset_from(self, position: int) -> int | None:
+        """Return the last offset of the first indexed batch that begins at or after `position`, or None."""
+        before = self._count_up_to(1, position - 1)
+        return self._absolute(before)[0] if before < self.count else None
+
     @property
     def last_entry(self) -> tuple[int, int]:
         """The (last offset, position) of the newest indexed batch, or (-1, 0) if there is none."""

@@ -31,7 +31,7 @@ from tinykraft.log.log_producers import LogProducers, RunInSlices, run_at_once
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, write_snapshot
 from tinykraft.log.producer_state import ProducerState
-from tinykraft.log.reader import LogReader, Search
+from tinykraft.log.reader import LogReader, Readable, Search
 from tinykraft.log.recovery import Loaded, LogLoader
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
@@ -476,12 +476,28 @@ class LocalLog:
         error, which fails only this read.
         """
         try:
-            # Only compaction empties batches, so search only the part that it can have reached on this replica.
-            if skip_empty and offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
-                offset = self._reader.skip_empty(offset, upper_offset)
+            if skip_empty:
+                offset = self._skip_empty(offset, upper_offset)
             return self._reader.slice(offset, max_bytes, upper_offset, self.log_end_offset, at_least_one=at_least_one)
         except OSError as error:
             raise self._unreadable(error) from error
+
+    def _skip_empty(self, offset: int, upper_offset: int) -> int:
+        # Only compaction empties batches, so search only the part that it can have reached on this replica.
+        if offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
+            return self._reader.skip_empty(offset, upper_offset)
+        return offset
+
+    def readable(self, offset: int, upper_offset: int) -> Readable | None:
+        """Return where a consumer's `slice` without a size limit would lie, or None if there are no batches."""
+        try:
+            return self._reader.readable(self._skip_empty(offset, upper_offset), upper_offset, self.log_end_offset)
+        except OSError as error:
+            raise self._unreadable(error) from error
+
+    def segment_base_offset(self, offset: int) -> int:
+        """Return the base offset of the segment in which `offset` lies."""
+        return self.segments[self._reader.segment_number(offset)].base_offset
 
     def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
         """Return the first headers of the last `slice`, until they reach `end_offset` or a limit; at least one."""
@@ -504,6 +520,14 @@ class LocalLog:
             return self._reader.aborted_among(offsets) if self.has_transactions else []
         except OSError as error:
             raise self._unreadable(error) from error
+
+    def aborted_until_indexed(self, offset: int, readable: Readable, size: int) -> list[AbortedTransaction]:
+        """Return the aborted transactions from `offset` to the index entry that follows the first `size` readable bytes."""
+        try:
+            indexed_offset = readable.segment.offset_index.offset_from(readable.position + size)
+        except OSError as error:
+            raise self._unreadable(error) from error
+        return self.aborted_among(range(offset, readable.segment_end_offset if indexed_offset is None else indexed_offset))
 
     def slice_failed(self, segment: Segment, position: int, error: OSError) -> None:
         """Note that a slice could not be read at `position`. From now on the batches there are read one by one."""

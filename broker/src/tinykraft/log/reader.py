@@ -25,6 +25,15 @@ ENDS_MAX = 16  # How many end positions of slices are cached.
 SKIPPED_MAX = 2_000  # The most empty batches that one read skips.
 
 
+class Readable(NamedTuple):
+    """The bytes that a read without a size limit would return, and the offset at which their segment ends."""
+
+    segment: Segment
+    position: int
+    size: int
+    segment_end_offset: int
+
+
 class TimestampOffset(NamedTuple):
     timestamp: int
     offset: int
@@ -80,6 +89,20 @@ class LogReader:
             return segment.read_suspect(position, end)
         return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
 
+    def readable(self, offset: int, upper_offset: int, log_end_offset: int) -> Readable | None:
+        """Return where the batches from `offset` to `upper_offset` or the end of their segment lie, or None."""
+        found = self._locate(offset) if offset < upper_offset else None
+        if found is None:
+            return None
+        segment, position = found
+        end, _ = self._end_position(segment, upper_offset, log_end_offset)
+        _, segment_end_offset = self._end_position(segment, log_end_offset, log_end_offset)
+        return Readable(segment, position, end - position, segment_end_offset)
+
+    def segment_number(self, offset: int) -> int:
+        """Return the number of the last segment that begins at or before `offset`, or 0."""
+        return max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
+
     def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
         """Return the first headers of the last slice, up to `end_offset` or a limit, and cache the position after them."""
         segment, end = self._ends[self.sliced.stop]
@@ -100,7 +123,7 @@ class LogReader:
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap `offsets`, ordered by their markers, which may be in later segments."""
         found: list[AbortedTransaction] = []
-        first = max(bisect_right(self._segments, offsets.start, key=lambda segment: segment.base_offset) - 1, 0)
+        first = self.segment_number(offsets.start)
         for segment in islice(self._segments, first, None):
             if segment.aborted is not None and segment.aborted.collect(offsets.start, offsets.stop, found):
                 break
@@ -131,7 +154,7 @@ class LogReader:
         # A cached position at the end of a sealed segment is of no use: the batch is in a later segment.
         if known is not None and (known[0] is self._segments[-1] or known[1] < known[0].size):
             return known
-        number = max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
+        number = self.segment_number(offset)
         while number < len(self._segments):
             found = self._segments[number].position_of(offset)
             if found is not None:

@@ -30,6 +30,8 @@ class Read(NamedTuple):
     # For each batch whose header was read: its first offset, and its byte position in `batches`. An extra position marks the end.
     base_offsets: list[int]
     positions: list[int]
+    # For `strict_records`: the position of the size limit, if that lies within the second batch.
+    cut_position: int = 0
 
     def records(self, acquired: Sequence[AcquiredRecords]) -> list[Batches]:
         """Return the bytes of the whole batches that hold the acquired offsets."""
@@ -40,15 +42,31 @@ class Read(NamedTuple):
             if parts and begin <= parts[-1][1]:  # merge with the previous byte range, which it touches or overlaps
                 begin, _ = parts.pop()
             parts.append((begin, end))
-        whole = self.batches
-        return [whole.part(begin, end) if isinstance(whole, FileSlice) else whole[begin:end] for begin, end in parts]
+        return [self._part(begin, end) for begin, end in parts]
+
+    def strict_records(self, acquired: Sequence[AcquiredRecords]) -> list[Batches]:
+        """Return the bytes that Kafka sends: also the batches between acquired ones, and a cut batch after a single whole one."""
+        begin = self.positions[bisect_right(self.base_offsets, acquired[0].first_offset) - 1]
+        end = self.positions[bisect_right(self.base_offsets, acquired[-1].last_offset)]
+        return [self._part(begin, max(end, self.cut_position))]
+
+    def _part(self, begin: int, end: int) -> Batches:
+        return self.batches.part(begin, end) if isinstance(self.batches, FileSlice) else self.batches[begin:end]
 
 
 def read_log(
-    partition: Partition, offsets: range, max_bytes: int, max_batches: int, *, at_least_one: bool, read_committed: bool
+    partition: Partition,
+    offsets: range,
+    max_bytes: int,
+    max_batches: int,
+    *,
+    at_least_one: bool,
+    read_committed: bool,
+    is_strict: bool = False,
 ) -> Read | None:
     """Read the batches that hold `offsets`, or the next batch if none does. Return None if none is visible or small enough."""
     read = partition.read_stable if read_committed else partition.read
+    fitting = read(offsets.start, max_bytes, at_least_one=False) if is_strict else None
     # Slice to the end of the segment, since a byte limit would need an index lookup.
     batches = read(offsets.start, sys.maxsize, at_least_one=True)  # raises KafkaError on failure
     if batches is None:
@@ -63,7 +81,9 @@ def read_log(
     firsts, lasts = [header.base_offset for header in with_records], [header.last_offset for header in with_records]
     positions = list(accumulate((header.size for header in headers), initial=0))
     base_offsets = [header.base_offset for header in headers]
-    return Read(Found(offsets.start, last, firsts, lasts), batches, base_offsets, positions)
+    only_one_fits = fitting is not None and len(fitting) == headers[0].size
+    cut_position = min(max_bytes, len(batches)) if only_one_fits else 0
+    return Read(Found(offsets.start, last, firsts, lasts), batches, base_offsets, positions, cut_position)
 
 
 def _without_aborted(headers: list[BatchHeader], aborted: Sequence[AbortedTransaction]) -> list[BatchHeader]:

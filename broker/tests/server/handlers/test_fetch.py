@@ -343,7 +343,7 @@ def test_deleting_a_topic_ends_the_wait(node: Node) -> None:
     assert waiters(node, "u") == 0
 
 
-def test_topic_recreated_during_the_wait_has_an_unknown_id(node: Node) -> None:
+def test_topic_recreated_during_the_wait_is_unknown(node: Node) -> None:
     node.topic("t")
     topic = wanted("t", 0)
     topic.topic_id = node.topic_id("t")
@@ -351,7 +351,22 @@ def test_topic_recreated_during_the_wait_has_an_unknown_id(node: Node) -> None:
     delete(node, "t")
     node.topic("t")
     node.until(lambda: bool(asked.answers))
-    assert asked.answers[0].responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID  # type: ignore[attr-defined]
+    assert asked.answers[0].responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION  # type: ignore[attr-defined]
+
+
+def test_a_session_knows_the_name_of_its_deleted_topic(node: Node) -> None:
+    topic = wanted(node.topic("t"), 0)
+    topic.topic_id = node.topic_id("t")
+    session_id = node.ask(request(topic, session_epoch=0), 13).session_id
+
+    def error(epoch: int, *topics: FetchTopic) -> int:
+        return node.ask(request(*topics, session_id=session_id, session_epoch=epoch), 13).responses[0].partitions[0].error_code
+
+    delete(node, "t")
+    assert error(1) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    node.topic("t")
+    assert error(2) == error(3, topic) == ErrorCode.INCONSISTENT_TOPIC_ID
+    assert error(0, topic) == ErrorCode.UNKNOWN_TOPIC_ID  # a new session
 
 
 def test_disconnect_removes_the_waiter_and_its_timer(node: Node) -> None:

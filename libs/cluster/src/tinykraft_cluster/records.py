@@ -214,11 +214,11 @@ async def _batches(
         for header, batch in iter_batches(records):
             yield header, batch
             position = header.next_offset
+            bytes_left -= header.size  # A batch that the broker has cut comes again, and counts only then.
             if position >= span.stop:
                 return
         if position == fetch_offset:  # the response had no whole batch
             return
-        bytes_left -= len(records)
 
 
 async def _fetch(

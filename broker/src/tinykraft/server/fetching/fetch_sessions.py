@@ -33,6 +33,8 @@ class Wanted:
     last_fetched_epoch: int = -1
     log_start_offset: int = -1
     told: tuple[int, int] = UNTOLD
+    # The name that a consumer's topic id had when it was first resolved. It outlives the topic.
+    topic_name: str | None = None
 
 
 @dataclass(slots=True)
@@ -94,6 +96,8 @@ class FetchSessions:
             # Keep what the client was last sent, except across a leader epoch change: a follower may have ignored that response.
             if known is not None and (known.current_leader_epoch == wanted.current_leader_epoch or not is_follower):
                 wanted.told = known.told
+            if known is not None:
+                wanted.topic_name = known.topic_name
             session.partitions[key] = wanted
         for topic in request.forgotten_topics_data:
             for index in topic.partitions:

@@ -5,7 +5,7 @@ passed. The response has at least one whole batch if any exists (KIP-74). As in 
 end the wait while others exist. Large responses are sent from the files of their batches. With read_committed, batches come
 with a list of aborted transactions, whose records the client drops. Permissions are checked at every read, so revoking one also
 affects open sessions and waiting requests. A consumer over its quota gets an empty response and is throttled. One that should use
-a follower in its rack is redirected at once (KIP-392).
+a follower in its rack is redirected at once (KIP-392). Records end with a whole batch, except on a test broker (`StrictFetch`).
 A `Reader` (`fetching.fetch_readers`) does what differs between consumers and followers. `asked` holds the partitions of the
 request and its session. For each, `Wanted` has the client's parameters, and `Found` the result of reading it. `Wanted.told` is
 the pair (high watermark, log start offset) that the client was last sent.
@@ -46,6 +46,7 @@ from tinykraft.server.fetching.fetch_readers import (
     ThrottledReader,
 )
 from tinykraft.server.fetching.fetch_sessions import NO_SESSION, UNTOLD, FetchContext, Wanted
+from tinykraft.server.fetching.strict_fetch import StrictFetch
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 if TYPE_CHECKING:
@@ -147,6 +148,9 @@ class PendingFetch:
         # By topic, whether the client may read it; None when it may read all.
         self._may_read: dict[str, bool] | None = {} if broker.authorizer.is_enabled and not reader.is_follower else None
         self._min_bytes = min(request.min_bytes, self._max_bytes)
+        self._strict: StrictFetch | None = None
+        if not reader.is_follower and broker.config.value("request.strict.enable"):
+            self._strict = StrictFetch(self._min_bytes, read_committed=reader.read_committed)
         self._is_invalid = request.max_bytes < 0 or request.isolation_level not in ISOLATION_LEVELS
         self._by_id = context.api_version >= TOPIC_IDS_SINCE
         self._arrived_ms = broker.clock.monotonic_ms()
@@ -189,7 +193,10 @@ class PendingFetch:
         # A read that took several turns must not wait, since it may have missed changes to its first partitions.
         is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
         lacking = self._min_bytes - size
-        if self._min_bytes > 1:
+        if self._strict is not None:
+            # Any append may end the wait, since it can begin a new segment.
+            lacking = 0 if self._strict.has_enough(found, has_waited=self._timer is not None) else 1
+        elif self._min_bytes > 1:
             lacking -= sum(result.backlog_bytes for result in found)
         if self._must_respond or lacking <= 0 or is_full or self._is_urgent(found):
             self._respond(found, size)
@@ -268,13 +275,9 @@ class PendingFetch:
         return 0 <= high_watermark < result.high_watermark or 0 <= log_start_offset < result.log_start_offset
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
-        found, topic = Found(key, wanted), self._broker.replicas.name_of(key[0]) if self._by_id else key[1]
+        found = Found(key, wanted)
         try:
-            if topic is None:
-                raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-            if self._may_read is not None and not self._may_read.get(topic):
-                self._check(topic, self._may_read)
-            partition = found.partition = self._broker.replicas.find(topic, key[2])
+            partition = found.partition = self._find(key, wanted)
             if self._is_invalid or wanted.max_bytes < 0:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "a size is negative, or the isolation level is unknown")
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
@@ -291,16 +294,39 @@ class PendingFetch:
             else:
                 found.aborted = partition.log.aborted_in_slice() if self._reader.read_committed else None
                 found.batches, found.size = batches, len(batches)
-            if self._min_bytes > 1 and found.size < self._min_bytes and (found.size or not at_least_one):
+            if self._strict is not None:
+                self._strict.adjust(found, partition, max_bytes)
+            elif self._min_bytes > 1 and found.size < self._min_bytes and (found.size or not at_least_one):
                 found.backlog_bytes = self._backlog_bytes(partition, found, max_bytes)
         except KafkaError as error:
-            found.error, found.aborted = error.code, () if error.code in MISSING else None
+            found = Found(key, wanted, found.partition, error.code, aborted=() if error.code in MISSING else None)
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
                 # Tell the follower where the log starts. In Kafka it needs an extra ListOffsets request for that.
                 found.log_start_offset = found.partition.log.log_start_offset
             return found
         found.high_watermark, found.log_start_offset = partition.high_watermark, partition.log.log_start_offset
         return found
+
+    def _find(self, key: PartitionKey, wanted: Wanted) -> Partition:
+        """Return the partition. Raises KafkaError if this broker lacks it, or the client may not read it."""
+        topic_id, name, index = key
+        topic = self._name_of(topic_id, wanted) if self._by_id else name
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if self._may_read is not None and not self._may_read.get(topic):
+            self._check(topic, self._may_read)
+        partition = self._broker.replicas.find(topic, index)
+        if wanted.topic_name is not None and partition.topic_id != topic_id:
+            raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID, f"the topic {topic} was deleted and created again")
+        return partition
+
+    def _name_of(self, topic_id: uuid.UUID, wanted: Wanted) -> str | None:
+        """Resolve a topic id. As in Kafka, a consumer's session or waiting fetch still knows the name of a deleted topic."""
+        if self._reader.is_follower:
+            return self._broker.replicas.name_of(topic_id)
+        if wanted.topic_name is None:
+            wanted.topic_name = self._broker.replicas.name_of(topic_id)
+        return wanted.topic_name
 
     def _backlog_bytes(self, partition: Partition, found: Found, max_bytes: int) -> int:
         """Return how much the records that the last read left behind count towards min_bytes. Source: ``DelayedFetch``.
@@ -332,6 +358,9 @@ class PendingFetch:
             self._respond_empty()
             return
         self._broker.replicas.metrics.served(size, to_follower=self._reader.is_follower)
+        if self._strict is not None:
+            found = sorted(found, key=_rank_in_kafka)
+        responses: list[FetchableTopicResponse] = []
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
         leaders: set[int] = set()
         session, is_incremental = self._asked.session, self._asked.is_incremental
@@ -340,8 +369,10 @@ class PendingFetch:
                 continue
             topic_id, name, index = result.key
             topic = topics.get((topic_id, name))
-            if topic is None:
+            # Kafka groups only neighbouring partitions, so a topic can have several entries.
+            if topic is None or (self._strict is not None and topic is not responses[-1]):
                 topic = topics[topic_id, name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
+                responses.append(topic)
             data = self._partition_data(result, is_small=size <= COPIED_BYTES_MAX)
             topic.partitions.append(data)
             if result.error and result.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
@@ -359,7 +390,7 @@ class PendingFetch:
             FetchResponse(
                 throttle_time_ms=self._context.throttle_ms,
                 session_id=session_id,
-                responses=list(topics.values()),
+                responses=responses,
                 node_endpoints=endpoints,
             )
         )
@@ -408,6 +439,13 @@ class PendingFetch:
         if result.redirect:
             data.preferred_read_replica = result.redirect.replica_id
         return data
+
+
+def _rank_in_kafka(result: Found) -> int:
+    """Kafka responds first for the partitions that exist, then for unknown topic ids, and then for the other missing ones."""
+    if result.error not in MISSING:
+        return 0
+    return 1 if result.error is ErrorCode.UNKNOWN_TOPIC_ID else 2
 
 
 def _must_report(result: Found, *, is_incremental: bool, is_follower: bool) -> bool:

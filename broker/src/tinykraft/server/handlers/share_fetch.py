@@ -108,6 +108,7 @@ class PendingShareFetch:
         self._max_bytes = min(request.max_bytes, broker.config.fetch_max_bytes, RESPONSE_BYTES_MAX)
         if self._quota is not None:
             self._max_bytes = min(self._max_bytes, max(self._quota.burst_bytes, 1))
+        self._is_strict: bool = broker.config.value("request.strict.enable")
         wait_ms = min(request.max_wait_ms, MAX_WAIT_MS)
         if request.min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
             wait_ms = broker.replicas.lull.aligned_ms(wait_ms)
@@ -205,7 +206,8 @@ class PendingShareFetch:
             if isinstance(read, KafkaError):
                 self._fail(leader.key, read)
         found = [(leader, read) for leader, read in reads if isinstance(read, Read)]
-        is_enough = sum(len(read.batches) for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
+        available = sum(self._available_bytes(leader.key, read) for leader, read in found)
+        is_enough = available >= min(self._request.min_bytes, self._max_bytes)
         # A read stops at the end of its log segment. Only the active segment grows, so waiting would add nothing to an older one.
         is_enough |= any(read.found.last < leader.partition.log.active.base_offset for leader, read in found)
         is_enough |= self._has_backlog and bool(found)
@@ -257,10 +259,11 @@ class PendingShareFetch:
                 read = read_log(
                     leader.partition,
                     offsets,
-                    self._max_bytes - size,
+                    min(self._max_bytes - size, self._partition_max_bytes(key)),
                     batches,
                     at_least_one=not size,
                     read_committed=leader.read_committed,
+                    is_strict=self._is_strict,
                 )
             except KafkaError as error:
                 reads.append((leader, error))
@@ -272,12 +275,25 @@ class PendingShareFetch:
             if read is not None:
                 reads.append((leader, read))
                 records -= count + max(0, read.found.last + 1 - leader.state.spans.end)  # those to redeliver, plus the new ones
-                size, batches = size + read.positions[-1], batches - len(read.base_offsets)
-                available += len(read.batches)
+                size += max(read.positions[-1], read.cut_position)
+                batches -= len(read.base_offsets)
+                available += self._available_bytes(key, read)
             if (records <= 0 and available >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
                 self._has_backlog = True
                 break
         return reads
+
+    def _partition_max_bytes(self, key: SharePartitionKey) -> int:
+        """Return one partition's size limit. Kafka divides max_bytes evenly, and gives the remainder to any one partition."""
+        if not self._is_strict:
+            return self._max_bytes
+        share, remainder = divmod(self._max_bytes, len(self._leaders))
+        is_first = key == next(iter(self._leaders))
+        return share + remainder if is_first else share
+
+    def _available_bytes(self, key: SharePartitionKey, read: Read) -> int:
+        """Return how much a read counts towards min_bytes. Kafka counts no more than the partition's limit."""
+        return min(len(read.batches), self._partition_max_bytes(key)) if self._is_strict else len(read.batches)
 
     def _acquire(self, found: list[tuple[ShareLeader, Read]]) -> dict[SharePartitionKey, PartitionData]:
         request, acquired = self._request, {}
@@ -285,7 +301,7 @@ class PendingShareFetch:
         for leader, read in found:
             demand = Demand(self._asked.member_id, left, request.batch_size, is_exact)
             if left > 0 and (ranges := leader.acquire(demand, read.found)):
-                records = read.records(ranges)
+                records = read.strict_records(ranges) if self._is_strict else read.records(ranges)
                 acquired[leader.key] = PartitionData(
                     partition_index=leader.key.partition, records=records, acquired_records=ranges
                 )
