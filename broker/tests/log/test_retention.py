@@ -214,6 +214,17 @@ def test_a_scan_that_waits_delays_no_other_deletion_and_outlives_its_segment() -
     assert (log.log_start_offset, node.failures) == (12, [])
 
 
+@pytest.mark.parametrize("close", [lambda logs: logs.delete("t", 0, 0), lambda logs: logs.close(clean=True)])
+def test_a_scan_ends_if_its_log_closes_while_it_waits(close: Callable[[LogManager], None]) -> None:
+    node = Node()
+    logs = node.start()
+    log = uncached_and_expired(node, logs)
+    logs.apply_retention(lambda key: 12)
+    close(logs)
+    node.settle()
+    assert (log.log_start_offset, len(logs.files), node.failures) == (0, 0, [])
+
+
 def test_a_scan_reads_by_itself_if_the_worker_gets_no_file_descriptor(monkeypatch: pytest.MonkeyPatch) -> None:
     node = Node()
     logs = node.start()

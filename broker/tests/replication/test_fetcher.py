@@ -1,6 +1,7 @@
 """Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -21,7 +22,9 @@ from tinykraft_wire.record.builder import build_batch
 
 from .node import NODE, Node, batch, topic_id
 
-LIMITS = FetchLimits(partition_max_bytes=100, response_max_bytes=1000, min_bytes=1, max_wait_ms=500, backoff_ms=1000)
+LIMITS = FetchLimits(
+    partition_max_bytes=100, response_max_bytes=1000, min_bytes=1, max_wait_ms=500, backoff_ms=1000, move_max_bytes=400
+)
 EPOCH = 33  # the follower's broker epoch
 SESSION = 5
 UNKNOWN_ERROR_CODE: Any = 30_000  # as a later Kafka release might send it
@@ -113,6 +116,21 @@ def test_first_fetch_lists_all_partitions_and_limits(world: World) -> None:
     asked = request.topics[0].partitions[0]
     assert (request.topics[0].topic_id, asked.current_leader_epoch, asked.partition_max_bytes) == (topic_id(1), 3, 100)
     assert world.asked[0][1] == 500 + REQUEST_SLACK_MS
+
+
+def test_only_one_new_replica_asks_for_more_and_only_while_it_lags_behind_large_batches(world: World) -> None:
+    def limits_after(count: int, high_watermark: int = 10_000) -> list[int]:
+        offset = world.partitions[0].log.log_end_offset
+        world.answer(*(records(index, offset, count, high_watermark=high_watermark) for index in (0, 1)))
+        return [asked.partition_max_bytes for asked in world.request().topics[0].partitions]
+
+    assert limits_after(400) == [100, 100]
+    for partition in world.partitions:
+        partition.image = replace(partition.image, adding=(1,))
+    assert limits_after(400) == [100, 400]
+    assert limits_after(1) == [100, 100]
+    assert limits_after(400) == [100, 400]
+    assert limits_after(400, high_watermark=0) == [100, 100]
 
 
 def test_only_one_fetch_is_in_flight(world: World) -> None:

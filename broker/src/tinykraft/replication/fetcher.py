@@ -28,6 +28,7 @@ from tinykraft_wire.protocol.messages.fetch import (
     ReplicaState,
 )
 from tinykraft_wire.protocol.types import UUID
+from tinykraft_wire.record.batch import peek_size
 
 from tinykraft.client import ClientConnection
 from tinykraft.clock.port import Clock, Timer
@@ -55,6 +56,10 @@ REQUEST_SLACK_MS = 30_000
 # A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed up to this long for
 # running fsyncs, unless other partitions have traffic. A fetch that is sent during fsyncs may wait only this long at the leader.
 FLUSH_WAIT_MS = 5
+# Each round trip of a move also waits for the other work of both brokers, so a new replica asks for more (docs/adr/0164).
+# It does so only for large batches: appending that many bytes of small ones would block the event loop for too long.
+MOVE_MAX_BYTES = 4 << 20
+LARGE_BATCH_BYTES = 8 << 10
 Key = tuple[UUID, int]  # (topic id, partition index)
 # (fetch offset, last fetched epoch, log start offset, leader epoch, whether the disk is full), as last sent to the leader.
 FetchPosition = tuple[int, int, int, int, bool]
@@ -69,6 +74,7 @@ class FetchLimits:
     min_bytes: int
     max_wait_ms: int
     backoff_ms: int
+    move_max_bytes: int | None = None  # If set, a new replica may ask for this instead of `partition_max_bytes`.
 
 
 class ReplicaFetcher:
@@ -108,6 +114,8 @@ class ReplicaFetcher:
         # The replica manager replaces the throttle and the metrics with those of the whole node.
         self.throttled = ThrottledPartitions(Throttle(clock), leader_id, limits.partition_max_bytes)
         self.metrics = PartitionMetrics()
+        # The new replica that asks for `move_max_bytes`. Several would crowd the in-sync partitions out of the response.
+        self._moving: Partition | None = None
         # What the next request must tell the session: partitions that may have a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
@@ -149,6 +157,8 @@ class ReplicaFetcher:
             self._next_backoff_ms.pop(key, None)
             self._flushing.discard(key)
             self.throttled.remove(partition)
+            if partition is self._moving:
+                self._moving = None
             self._drop(key)
 
     def flushed(self, partition: Partition) -> None:
@@ -282,15 +292,18 @@ class ReplicaFetcher:
             if self._sent_positions.get(key) != position:
                 self._sent_positions[key] = position
                 offset, last_epoch, start, leader_epoch, _ = position
+                max_bytes = self._limits.partition_max_bytes
+                if partition in self.throttled.admitted:
+                    max_bytes = self.throttled.admitted[partition]
+                elif partition is self._moving and self._limits.move_max_bytes is not None:
+                    max_bytes = self._limits.move_max_bytes
                 data = FetchPartition(
                     partition=key[1],
                     current_leader_epoch=leader_epoch,
                     fetch_offset=offset,
                     last_fetched_epoch=last_epoch,
                     log_start_offset=start,
-                    partition_max_bytes=0
-                    if is_full
-                    else self.throttled.admitted.get(partition, self._limits.partition_max_bytes),
+                    partition_max_bytes=0 if is_full else max_bytes,
                 )
                 topics.setdefault(key[0], FetchTopic(topic_id=key[0])).partitions.append(data)
         forgotten: dict[UUID, ForgottenTopic] = {}
@@ -407,6 +420,10 @@ class ReplicaFetcher:
             return
         partition.take_from_leader(records, data.high_watermark, data.log_start_offset)
         self.metrics.copied(len(records), is_being_added=partition.is_being_added)
+        if partition.lag and partition.is_being_added and _begins_with_large_batch(records):
+            self._moving = partition
+        elif partition is self._moving:
+            self._moving = None
         if partition.is_follower_throttled and self.throttled.throttle.is_on:
             self.throttled.fetched(partition, len(records))
 
@@ -443,3 +460,8 @@ class ReplicaFetcher:
             )
         else:
             self._pause((partition.topic_id, partition.index), partition, "OFFSET_OUT_OF_RANGE")
+
+
+def _begins_with_large_batch(records: Buffer) -> bool:
+    size = peek_size(records)
+    return size is not None and size >= LARGE_BATCH_BYTES
