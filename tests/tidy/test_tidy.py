@@ -40,7 +40,7 @@ PROTOCOL_CLASSES_ONLY = frozenset({"BufferedProtocol", "Protocol", "BaseProtocol
 
 def sources() -> list[Path]:
     found = [path for name in SOURCE_DIRECTORIES for path in sorted((ROOT / name).rglob("*.py"))]
-    return [path for path in found if ".egg-info" not in str(path) and "/build/" not in str(path)]
+    return [path for path in found if ".egg-info" not in relative(path) and "/build/" not in relative(path)]
 
 
 def broker_sources() -> list[Path]:
