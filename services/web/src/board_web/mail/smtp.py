@@ -100,6 +100,10 @@ def from_header(text: str) -> str:
     # Everything before the last `<` is the name as typed, unless it is one quoted string, as in a header.
     typed = re.fullmatch(r'(?!"(?:[^"\\]|\\.)*"\s*<)(.*)<([^<>]*)>', text.strip())
     name, address = (typed[1].strip(), typed[2].strip()) if typed else parseaddr(text)
+    # Django cannot send from a local part that is not ASCII, and `Address` refuses one only up to Python 3.14.
+    local_part = address.rpartition("@")[0]
+    if not local_part.isascii():
+        return ""
     try:
         return str(Address(name, addr_spec=address or "@"))
     except (ValueError, IndexError, MessageError):
