@@ -22,7 +22,8 @@ TIMEOUT_S = 250
 
 def digest(kind: str, seed: int, hash_seed: str) -> str:
     """Run a seed in a new process, with the replay command that failures print, and return the digest of its trace."""
-    environment = os.environ | {"PYTHONHASHSEED": hash_seed}
+    # This process has the compiled loop over records wherever there is a compiler, so the two forms are compared as well.
+    environment = os.environ | {"PYTHONHASHSEED": hash_seed, "TINYKRAFT_COMPILED": "0"}
     with tempfile.TemporaryDirectory() as data:
         command = [sys.executable, "simulation/simulate.py", "--kind", kind, "--seed", str(seed), "--data", data]
         done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
