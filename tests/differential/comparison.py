@@ -24,8 +24,11 @@ IGNORED = (
     "DescribeQuorum *.log_end_offset",
     "DescribeQuorum *.replica_directory_id",
 )
-# Lists whose order has a meaning. In all others, the protocol promises none.
-ORDERED = ("*.records", "*.replica_nodes", "*.replicas", "*.synonyms", "CreateAcls results", "DeleteAcls filter_results")
+# Lists whose order has a meaning, or is Kafka's on a test broker. In all others, the protocol promises none.
+ORDERED = (
+    *("*.records", "*.replica_nodes", "*.replicas", "*.synonyms", "CreateAcls results", "DeleteAcls filter_results"),
+    *("Fetch responses", "Fetch responses.partitions", "*.aborted_transactions", "*.acquired_records"),
+)
 # The fields by which the elements of two unordered lists are paired.
 IDENTIFYING = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index", "partition_id", "key", "api_key"),

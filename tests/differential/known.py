@@ -26,7 +26,7 @@ ACL_CODES = (
 
 @dataclass(frozen=True)
 class Known:
-    """A difference that stays. Its first three fields are a row of the manual. One that can hide no bug has no advice."""
+    """A difference that stays. Its first three fields are a row of the manual. One without advice is left out there."""
 
     here: str
     kafka: str
@@ -35,16 +35,12 @@ class Known:
     # none, because the sequences wait for exact states and run with equal settings.
     kinds: tuple[str, ...] = ()
     when: Callable[[Difference], bool] = lambda difference: True
-    # Why it is not mended. An entry with `kinds` needs it.
+    # Why it is not mended, for an entry with `kinds`. Without advice: why it hides no bug, or which row warns of it.
     reason: str = ""
 
 
 def _deliveries(ranges: list[Values]) -> dict[int, int]:
     return {offset: each["delivery_count"] for each in ranges for offset in range(each["first_offset"], each["last_offset"] + 1)}
-
-
-def _partitions(topics: list[Values]) -> list[str]:
-    return sorted(repr(partition) for topic in topics for partition in topic["partitions"])
 
 
 def _sent(difference: Difference, *names: str) -> list[Any]:
@@ -56,6 +52,8 @@ def _replaces_a_refused_partition(difference: Difference) -> bool:
     if ErrorCode.NOT_LEADER_OR_FOLLOWER not in errors(difference.our_response) or len(_sent(difference, "partition")) < 2:
         return False
     is_one_batch = "records: more here" in difference.kind and not difference.kafka and len(difference.ours) == 1
+    # On Kafka that batch does not fit, and so its aborted transactions are null.
+    is_one_batch |= "aborted_transactions" in difference.kind and difference.kafka is None
     return difference.step.values["max_bytes"] < 1000 or (is_one_batch and min(_sent(difference, "partition_max_bytes")) < 1000)
 
 
@@ -67,8 +65,8 @@ def _continues_a_session(difference: Difference) -> bool:
 KNOWN = (
     Known(
         "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
-        "[a few more requests](../broker/README.md#strict-requests).",
-        "It refuses them.",
+        "[a few more requests](../broker/README.md#strict-requests), and send whole batches.",
+        "It refuses them, and cuts batches.",
         "Set `request.strict.enable=true`.",
     ),
     Known(
@@ -112,7 +110,14 @@ KNOWN = (
         "A follower refuses a consumer that names neither a leader epoch nor a rack, unless a replica selector is set.",
         "It serves it from Fetch version 11 on.",
         "Expect a client without leader epochs to stay with a former leader, and to get records later there.",
-        kinds=("Fetch*NOT_LEADER_OR_FOLLOWER here", "Fetch *: more here", "Fetch: waits on Kafka, *"),
+        kinds=(
+            "Fetch*NOT_LEADER_OR_FOLLOWER here",
+            "Fetch *: more here",
+            "Fetch node_endpoints.node_id: differs",
+            "Fetch: waits on Kafka, *",
+            "Fetch responses.partitions.records.*: differs",
+            "Fetch responses.partitions.aborted_transactions: differs",
+        ),
         when=lambda difference: (
             difference.step.version >= 11
             and (min(_sent(difference, "current_leader_epoch"), default=0) < 0 or _continues_a_session(difference))
@@ -164,42 +169,15 @@ KNOWN = (
         reason="Both refuse such a client, and bad input gets a clear error here.",
     ),
     Known(
-        "A Fetch response has one entry for each topic.",
-        "A topic can have several, as when one of its partitions does not exist.",
-        "Do not let a topic's entry replace an earlier one.",
-        kinds=("Fetch responses: fewer here",),
-        when=lambda difference: _partitions(difference.kafka) == _partitions(difference.ours),
-        reason="The partitions and their results are the same, and the protocol does not say how they are grouped.",
+        "A fetch skips batches that compaction has emptied.",
+        "A response may have only such batches.",
+        "Test compacted topics on Kafka too; KafkaJS and kafka-go can stall.",
+        reason="Our compaction leaves more of them, so clients would stall where they do not on Kafka (ADR 0030).",
     ),
     Known(
-        "A response ends with a whole batch, so a later partition that gets no records has null for its aborted transactions.",
-        "A part of a batch uses up `max_bytes`, and that list is then empty.",
-        kinds=("Fetch responses.partitions.aborted_transactions: differs",),
-        when=lambda difference: (
-            (difference.kafka, difference.ours) == ([], None)
-            and _sent(difference, "isolation_level") == [1]
-            and difference.step.values["max_bytes"] < 1000
-        ),
-        reason="No partial batch is sent (ADR 0028). Null and an empty list mean the same to clients.",
-    ),
-    Known(
-        "A waiting fetch ends with a batch of `fetch.min.bytes`, even if the partition's limit is smaller.",
-        "It counts only that limit, and waits until `fetch.max.wait.ms` has passed.",
-        "Keep `max.partition.fetch.bytes` above `fetch.min.bytes`.",
-        kinds=("Fetch: waits on Kafka, NONE here", "Fetch: waits on Kafka, OFFSET_OUT_OF_RANGE here"),
-        when=lambda difference: (
-            difference.step.resumes is not None
-            and min(_sent(difference, "partition_max_bytes")) < difference.step.values["min_bytes"]
-            and bool(find(difference.ours, "base_offset") or errors(difference.ours))
-        ),
-        reason="A consumer with a backlog never waits for min_bytes. Both answer such a fetch at once if the batch is there.",
-    ),
-    Known(
-        "A response that ends before the log's end lists only the aborted transactions of its own records.",
-        "It may list later ones too.",
-        kinds=("Fetch responses.partitions.aborted_transactions: fewer here",),
-        when=lambda difference: min(_sent(difference, "max_bytes", "partition_max_bytes")) < 1000,
-        reason="Kafka takes the response's end from its sparse index. Clients ignore a transaction that begins later.",
+        "A batch that the broker compresses has the size that our codecs give it.",
+        "It can be some bytes larger or smaller.",
+        reason="No client can predict either size. Sequences cut no such batch.",
     ),
     Known(
         "A reassignment that names a partition twice raises its leader epoch once.",
@@ -214,11 +192,11 @@ KNOWN = (
         reason="Both refuse that name, and bad input gets a clear error here.",
     ),
     Known(
-        "A waiting fetch ends as soon as its leader epoch is outdated.",
-        "If the leader stays, it gets the same error only with the partition's next record, or when its wait is over.",
-        kinds=("Fetch: waits on Kafka, FENCED_LEADER_EPOCH here",),
+        "A waiting fetch ends as soon as its leader epoch is outdated, or its offset is deleted.",
+        "If the leader stays, it gets the same error only with further records, or when its wait is over.",
+        kinds=("Fetch: waits on Kafka, FENCED_LEADER_EPOCH here", "Fetch: waits on Kafka, OFFSET_OUT_OF_RANGE here"),
         when=lambda difference: difference.step.resumes is not None,
-        reason="Both refuse the epoch, and the client learns the new one sooner.",
+        reason="The client must handle the same error on both.",
     ),
     Known(
         "A client that may not write gets the authorization error even for a batch of an unknown format.",
@@ -227,8 +205,8 @@ KNOWN = (
         reason="Both refuse the batch. Kafka fails while it looks for transactional batches, before it asks its authorizer.",
     ),
     Known(
-        "A checked batch with bytes after the end of its gzip or lz4 data is refused.",
-        "It is stored.",
+        "A checked batch with stray bytes after its compressed data, or a wrong lz4 content checksum, is refused.",
+        "It is often stored.",
         reason="Our codecs cannot read it, so compaction and searches by time would fail on it later.",
     ),
     Known(
@@ -247,6 +225,16 @@ KNOWN = (
         kinds=("Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here", "Fetch: UNKNOWN_SERVER_ERROR on Kafka, waits here"),
         when=lambda difference: difference.step.values.get("session_id") == 2**31 - 1,
         reason="Kafka looks for a ninth shard of its session cache, which has eight. A client sends only ids that it was given.",
+    ),
+    Known(
+        "Lists keep their order, and Metadata its controller.",
+        "Both can vary.",
+        "Match results by name, never by position.",
+    ),
+    Known(
+        r"Under the flag `i`, the pattern `\p{Ll}` matches capital letters too.",
+        "It does not.",
+        reason="A bug in RE2/J, which docs/groups.md lists.",
     ),
     Known(
         "Three brokers default to three replicas and `min.insync.replicas=2`.",
@@ -299,9 +287,21 @@ KNOWN = (
         "maximum timestamp (ADR 0137). Sequences do not search by time after such a record.",
     ),
     Known(
-        "A consumer that joins without a subscription leaves the others their partitions.",
-        "Just after another member has left, it can cost all members their partitions.",
-        reason="Kafka then takes all subscriptions for equal, and uses the empty one. Sequences do not join so at that moment.",
+        "A search by time continues past deleted records.",
+        "It can find nothing.",
+        "Handle the offset -1.",
+        reason="Kafka searches one segment, even if its matches are deleted. Sequences with both do not search by time.",
+    ),
+    Known(
+        "A batch that is a duplicate or out of sequence begins no new segment.",
+        "It can, and a Fetch then ends there.",
+        reason="A response may end at any batch on both. Sequences begin segments only with valid batches.",
+    ),
+    Known(
+        "Joining without a subscription is harmless.",
+        "All members can lose their partitions.",
+        "Subscribe first.",
+        reason="Just after a member has left, Kafka takes all subscriptions for equal. Sequences do not join so at that moment.",
     ),
     Known(
         "A share group's first member gets its partitions on joining.",
@@ -311,13 +311,14 @@ KNOWN = (
         reason="It saves a heartbeat interval (ADR 0065). The row on groups that assign partitions sooner warns of it.",
     ),
     Known(
-        "The oldest member succeeds a classic group's leader, and a member that changes its instance id keeps its partitions.",
-        "The successor is random, and that member gets none at first.",
-        reason="Chance and a bug in Kafka. Sequences avoid both.",
+        "A classic member that changes its instance id keeps its partitions.",
+        "It gets none at first.",
+        reason="A bug in Kafka, which sequences avoid. The row on groups that assign partitions sooner warns of it.",
     ),
     Known(
-        "The first of `group.consumer.assignors` wins a tie between the members' choices.",
-        "Either may win, even another than the one that it describes.",
+        "The first of `group.consumer.assignors` wins a tie.",
+        "Either may win.",
+        "Give all members one assignor.",
         reason="Kafka's choice depends on the history of a hash map. Sequences have no ties.",
     ),
     Known(
@@ -326,29 +327,31 @@ KNOWN = (
         reason="Clients draw their ids at random, so either member gets it on both. Sequences have no such tie.",
     ),
     Known(
+        "Share groups redeliver promptly, in merged ranges, and never a finished record.",
+        "None of that is certain.",
+        "Expect duplicates, delays and single offsets.",
+    ),
+    Known(
         "A delayed write or initialization of a share partition's state cannot undo progress.",
         "It can lower the start offset, or make a finished record available.",
-        reason="Finished records stay finished (ADR 0066). Sequences send no such request.",
+        reason="Finished records stay finished (ADR 0066). Sequences send no such request. The row on redelivery warns of it.",
     ),
     Known(
         "Neighbouring records that are delivered again form one range.",
         "After a partial acknowledgement or acquisition, each has its own.",
         kinds=("ShareFetch responses.partitions.acquired_records: fewer here",),
         when=lambda difference: _deliveries(difference.kafka) == _deliveries(difference.ours),
-        reason="The same records are acquired, with the same delivery counts.",
+        reason="The same records are acquired, with the same delivery counts. The row on redelivery warns of it.",
     ),
     Known(
-        "A share fetch returns only batches with acquired records.",
-        "It also returns those between them.",
-        kinds=("ShareFetch responses.partitions.records: fewer here",),
-        when=lambda difference: (
-            len(ours := difference.ours) > 1 and (ours[0], ours[-1]) == (difference.kafka[0], difference.kafka[-1])
-        ),
-        reason="Clients skip records that are not acquired, as they must within a batch on both.",
+        "In a share fetch, only the first batch may exceed its partition's part of `max_bytes`.",
+        "A second one may, if Kafka has cached the log positions of some partitions and reads the others separately.",
+        reason="A client must take a response beyond its limit on both. Sequences fetch one partition.",
     ),
     Known(
         "A share fetch takes a `batch_size` below 1 for 1.",
-        "It can return ranges that overlap, or end before they begin.",
+        "Ranges can be invalid.",
+        "Send a positive one.",
         kinds=("ShareFetch responses.partitions.acquired_records: fewer here",),
         when=lambda difference: any(each["first_offset"] > each["last_offset"] for each in difference.kafka),
         reason="A bug in Kafka, if the start offset lies within a batch.",
@@ -370,7 +373,7 @@ KNOWN = (
     Known(
         "The end of a share session releases all of its member's records.",
         "Those of a partition that is no longer in the session stay locked until the lock expires.",
-        reason="Both deliver them again, and we do so sooner. Sequences keep a partition with acquired records in the session.",
+        reason="The row on redelivery warns of it. Sequences keep a partition with acquired records in the session.",
     ),
     Known(
         "A reset of a share group's offsets raises the group's epoch.",
@@ -396,11 +399,13 @@ KNOWN = (
         "The whole request fails with an exception.",
         kinds=("Share[FA]* error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
         when=lambda difference: not all(symbol.startswith("<id of") for symbol in find(difference.step.values, "topic_id")),
-        reason="Kafka means to answer as we do, but first asks its authorizer about a topic without a name.",
+        reason="Kafka means to answer as we do, but first asks its authorizer about a topic without a name. "
+        "The row on errors warns of it.",
     ),
     Known(
-        "A share partition's start offset is stored before the first delivery, and is current.",
-        "It is stored from the first acknowledgement on, one write behind.",
+        "A share group's start offset and lag are current.",
+        "They are -1 until an acknowledgement, then trail.",
+        "Treat -1 as unknown.",
         kinds=("DescribeShareGroupOffsets *.start_offset: differs", "DescribeShareGroupOffsets *.lag: differs"),
         when=lambda difference: difference.kafka == -1 or (difference.ours > difference.kafka) == ("start" in difference.kind),
         reason="See ADR 0066.",
@@ -421,8 +426,9 @@ KNOWN = (
         reason="Streams groups are not served, so these settings have no effect (ADR 0056). Sequences do not send them.",
     ),
     Known(
-        "An invalid request gets an error that names its fault.",
-        "Some fail with an exception, as `UNKNOWN_SERVER_ERROR`.",
+        "Errors name their cause.",
+        "Messages differ or are null; whole requests can get `UNKNOWN_SERVER_ERROR`.",
+        "Check the top-level code; never parse messages.",
         kinds=("*error_code: UNKNOWN_SERVER_ERROR on Kafka, *",),
         when=lambda difference: not difference.kind.endswith(" NONE here"),
         reason="Both refuse the request, and bad input gets a clear error here.",

@@ -23,7 +23,13 @@ CODEC_MASK, CODECS, TRANSACTIONAL = 0x07, range(5), 0x10
 BEFORE_CHECKSUM, AFTER_CHECKSUM = struct.Struct(">qiibI"), struct.Struct(">hiqqqhii")
 # A batch's length counts neither its base offset nor the length itself.
 UNCOUNTED_BYTES = 12
+BASE_OFFSET_BYTES = 8
 SOME_TIME_MS = 1_700_000_000_000
+
+
+class Header(Struct):
+    key: bytes | None = blob(nullable="0+")
+    value: bytes | None = blob(nullable="0+")
 
 
 class Record(Struct):
@@ -31,6 +37,7 @@ class Record(Struct):
     timestamp_delta: int = int64()
     key: bytes | None = blob(nullable="0+")
     value: bytes | None = blob(nullable="0+")
+    headers: list[Header] = array(Header)
 
 
 class Batch(Struct):
@@ -146,10 +153,11 @@ def _packed(values: Values) -> bytes:
         data = bytearray(1)
         write_varint(data, record["timestamp_delta"])
         write_varint(data, record["offset_delta"])
-        for text in (record["key"], record["value"]):
-            write_varint(data, -1 if text is None else len(text))
-            data += (text or "").encode("latin-1")
-        write_varint(data, 0)  # the number of headers
+        _write_key_and_value(data, record)
+        headers = record.get("headers", [])
+        write_varint(data, len(headers))
+        for record_header in headers:
+            _write_key_and_value(data, record_header)
         write_varint(body, len(data))
         body += data
     codec = values["attributes"] & CODEC_MASK
@@ -160,12 +168,20 @@ def _packed(values: Values) -> bytes:
     return BEFORE_CHECKSUM.pack(values["base_offset"], length, values["leader_epoch"], values["magic"], checksum) + checked
 
 
+def _write_key_and_value(data: bytearray, values: Values) -> None:
+    for text in (values["key"], values["value"]):
+        write_varint(data, -1 if text is None else len(text))
+        data += (text or "").encode("latin-1")
+
+
 def _unpacked(data: bytes) -> Iterator[Values]:
-    """Yield the whole batches. Kafka may end a response with a part of a batch, which clients drop."""
-    while len(data) >= BEFORE_CHECKSUM.size:
-        base_offset, length, leader_epoch, magic, checksum = BEFORE_CHECKSUM.unpack_from(data)
+    """Yield the whole batches, and the size of a last one that is cut. Its bytes can hold times and ids, which must differ."""
+    while data:
+        length = int.from_bytes(data[BASE_OFFSET_BYTES:UNCOUNTED_BYTES], "big")
         if len(data) < UNCOUNTED_BYTES + length:
+            yield {"cut_bytes": len(data), "cut_offset_and_length": data[:UNCOUNTED_BYTES].hex()}
             return
+        base_offset, _, leader_epoch, magic, checksum = BEFORE_CHECKSUM.unpack_from(data)
         checked, data = data[BEFORE_CHECKSUM.size : UNCOUNTED_BYTES + length], data[UNCOUNTED_BYTES + length :]
         header = AFTER_CHECKSUM.unpack_from(checked)
         try:
@@ -187,4 +203,6 @@ def _records(codec: int, packed: bytes) -> Iterator[Values]:
             length, position = read_varint(data, position)
             record[name] = None if length < 0 else data[position : position + length].decode("latin-1")
             position += max(length, 0)
+        if data[position:end] != b"\0":
+            record["encoded_headers"] = data[position:end].hex()
         yield record

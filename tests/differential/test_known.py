@@ -13,7 +13,7 @@ def test_the_manual_has_the_table_that_follows_from_the_list() -> None:
 
 
 def test_every_tolerated_difference_has_a_reason() -> None:
-    assert [entry.here for entry in known.KNOWN if entry.kinds and not entry.reason] == []
+    assert [entry.here for entry in known.KNOWN if (entry.kinds or not entry.advice) and not entry.reason] == []
 
 
 @pytest.mark.parametrize(

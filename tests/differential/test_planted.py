@@ -24,6 +24,11 @@ def never_wait(request: Any) -> None:
     request.max_wait_ms = 0
 
 
+def cut_a_byte_later(request: Any) -> None:
+    if request.max_bytes < 1000:
+        request.max_bytes += 1
+
+
 @pytest.fixture(scope="module")
 def in_this_process() -> Iterator[Target]:
     with running("ours in a thread", 1) as target:
@@ -36,6 +41,7 @@ def in_this_process() -> Iterator[Target]:
         ("classic_groups", "OffsetCommit", forgive_any_generation, "OffsetCommit topics.partitions.error_code: "),
         ("classic_groups", "OffsetCommit", store_another_offset, "topics.partitions.committed_offset: differs"),
         ("records", "Fetch", never_wait, "Fetch: waits on Kafka, NONE here"),
+        ("records", "Fetch", cut_a_byte_later, "records.cut_bytes: differs"),
     ],
 )
 def test_a_planted_fault_is_caught(

@@ -42,7 +42,7 @@ class ConsumerGroups(Offsets):
         # With several topics, the assignment would depend on their random ids.
         subscription = {"subscribed_topic_names": [self.pick("shared-a", "shared-a", "shared-a", "shared-b")]}
         if self.epochs[member]:
-            changed = self.pick({}, {}, {}, {}, subscription, {"subscribed_topic_regex": self.pick("(", "")})
+            changed = self.pick({}, {}, {}, {}, subscription, {"subscribed_topic_regex": self.pick("(", "(?P<n>a)|(?P<n>b)", "")})
             self.beat(member, self.epochs[member], topic_partitions=self.pick(None, *[self.assigned[member]] * 3), **changed)
         else:
             if self.has_left:  # The only partition of shared-b might then be free for either member (`known.py`).

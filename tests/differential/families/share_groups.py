@@ -76,6 +76,7 @@ class ShareGroups(Family):
         # A partition's state is loaded in the background, so without a wait a session's first fetch may or may not get records.
         wait = 0 if member in self.reading else 100
         limits = {"max_records": self.pick(1, 2, 500), "batch_size": self.pick(1, 500), "share_acquire_mode": self.pick(0, 1)}
+        limits["max_bytes"] = self.pick(2**20, self.random.randint(50, 250))  # A batch has 81 bytes.
         forgotten = [{"topic_id": self.topic_id("shared-a"), "partitions": [0]}] if self.chance(0.1) else []
         request = {"max_wait_ms": wait, "min_bytes": 1, "forgotten_topics_data": forgotten, **limits}
         # Kafka acquires while it stores the acknowledgements, so a fetch may or may not get what it releases (ADR 0066).

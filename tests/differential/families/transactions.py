@@ -5,9 +5,11 @@ from typing import Any
 
 from differential.family import TIMEOUT_MS, Family, action
 from differential.messages import TRANSACTIONAL, Values, batch, succeeded
+from differential.session import LONG_WAIT_MS
 
 TOPIC, GROUP_ID, TRANSACTIONAL_ID = "~t", "~g", "~x"
 PARTITIONS = (0, 1)
+PATTERNS = ("~.*", "(", r"~\p{Latin}+", r"~\p{Greek}", "(?P<n>~x)|(?P<n>b)")
 # The versions of each API in the first protocol, and in the second.
 VERSIONS = {"Produce": (range(3, 12), (12, 13)), "EndTxn": (range(5), (5,)), "TxnOffsetCommit": (range(5), (5,))}
 
@@ -18,7 +20,9 @@ class Transactions(Family):
         self.producer: Values = {"producer_id": -1, "producer_epoch": -1}
         # Kafka rolls a segment even for a marker that it then refuses, and a Fetch ends with its segment.
         self.rolls = self.chance(0.3)
-        self.create_topic(TOPIC, [1], [1], configs={} if self.rolls else {"segment.ms": str(2**62)})
+        configs = {} if self.rolls else {"segment.ms": str(2**62)}
+        configs["index.interval.bytes"] = self.pick("100", "4096")  # A Fetch lists aborted transactions up to an index entry.
+        self.create_topic(TOPIC, [1], [1], configs=configs)
         self.initialize()
 
     def as_producer(self, api: str, **values: Any) -> Values:
@@ -97,6 +101,16 @@ class Transactions(Family):
         self.send("OffsetFetch", [8], exact=True, groups=[{"group_id": GROUP_ID, "topics": None}], require_stable=self.chance())
 
     @action(2)
+    def read_a_part(self) -> None:
+        partitions = [
+            {"partition": index, "fetch_offset": self.pick(0, 0, 2, 3), "partition_max_bytes": self.random.randint(50, 300)}
+            for index in PARTITIONS
+        ]
+        topics = [self.named(TOPIC, "topic") | {"partitions": partitions}]
+        wait = {"max_wait_ms": LONG_WAIT_MS, "min_bytes": self.pick(1, 200)} if self.chance(0.2) else {}
+        self.send("Fetch", exact=True, isolation_level=1, topics=topics, max_bytes=self.random.randint(50, 500), **wait)
+
+    @action(2)
     def describe(self) -> None:
         self.send("DescribeTransactions", transactional_ids=[TRANSACTIONAL_ID])
         self.send("DescribeProducers", topics=[{"name": TOPIC, "partition_indexes": [*PARTITIONS]}])
@@ -104,10 +118,11 @@ class Transactions(Family):
     @action()
     def list_transactions(self) -> None:
         filters = {"state_filters": self.pick([], self.several("Ongoing", "Empty", "CompleteCommit", "CompleteAbort"))}
-        filters |= {"duration_filter": self.pick(-1, -1, 10**7), "transactional_id_pattern": self.pick(None, "~.*", "(")}
+        filters |= {"duration_filter": self.pick(-1, -1, 10**7), "transactional_id_pattern": self.pick(None, *PATTERNS)}
         # Whether a transaction has lasted longer than 0 ms depends on speed.
         self.send("ListTransactions", keep=["duration_filter"], producer_id_filters=[self.producer["producer_id"]], **filters)
 
     def inspect(self) -> None:
         self.read()
+        self.read_a_part()
         self.describe()

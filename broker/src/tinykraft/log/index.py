@@ -121,8 +121,11 @@ class OffsetIndex(_Index):
         return self.entry(found - 1)[1] if found else 0
 
     def offset_from(self, position: int) -> int | None:
-        """Return the last offset of the first indexed batch that begins at or after `position`, or None."""
-        before = self._count_up_to(1, position - 1)
+        """Return the last offset of the first indexed batch that begins at or after `position`, or None.
+
+        Like Kafka's ``fetchUpperBoundOffset``, it passes over the index's first entry if that begins exactly there.
+        """
+        before = self._count_up_to(1, position - 1) or self._count_up_to(1, position)
         return self._absolute(before)[0] if before < self.count else None
 
     @property

@@ -97,3 +97,11 @@ def test_a_share_fetch_counts_only_each_partitions_limit_towards_min_bytes(node:
     member.wait(min_bytes=300, max_bytes=400)
     node.produce("t", VALUE, index=2)
     assert sizes(member.woken()) == [200, 100]
+
+
+def test_aborted_transactions_reach_to_the_index_entry_that_kafka_finds(node: Node) -> None:
+    node.topic("u", index_interval_bytes="150")
+    for _ in range(5):
+        node.produce("u", VALUE)
+    index = node.partition("u").log.active.offset_index  # It has the batches at 200 and 400.
+    assert [index.offset_from(position) for position in (199, 200, 400, 401)] == [2, 4, 4, None]

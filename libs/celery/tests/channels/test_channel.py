@@ -21,6 +21,7 @@ from tinykraft_celery.channels.broadcasts import BYTES_MAX, Mailbox
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused, TaskTooLarge
 from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.kafka.reader import FETCH_BYTES
 from tinykraft_celery.tasks import records
 from waiting import wait_until
 
@@ -34,6 +35,13 @@ def test_tasks_sent_before_the_first_consumer_come_in_order(project):
     project.wait_for_counts(waiting=20)
     assert project.consume(prefetch=4).finish(20) == list(range(20))
     project.wait_for_counts()
+
+
+def test_tasks_come_whole_although_each_response_ends_within_the_next(project):
+    bodies = [letter * (FETCH_BYTES * 3 // 5) for letter in "abc"]
+    for body in bodies:
+        project.send("work", body)
+    assert project.consume(prefetch=4).finish(3) == bodies
 
 
 def test_a_consumer_takes_no_more_than_its_prefetch_count(project):
