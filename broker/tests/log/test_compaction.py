@@ -11,11 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import pytest
 from tinykraft.clock.slices import finish
-from tinykraft.log.compaction import HASH_BYTES, LATEST_MS, Compaction, NewestOffsets
-from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES, RECORDS_PER_STEP
+from tinykraft.log.compaction import HASH_BYTES, LATEST_MS, OFFSETS_PER_STEP, Compaction, NewestOffsets
+from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES
 from tinykraft.log.producer_state import NO_OFFSET
+from tinykraft.log.record_scan import LISTED_PER_STEP
 from tinykraft_wire.record.batch import Buffer, TimestampType, check_crc, read_header
-from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
+from tinykraft_wire.record.builder import ControlType, RecordBatchBuilder, build_batch, build_control_batch
 from tinykraft_wire.record.compression import CODEC_NAMES
 from tinykraft_wire.record.records import Record, iter_records
 
@@ -131,6 +132,26 @@ def test_a_key_of_any_length_replaces_only_itself(length: int) -> None:
     assert [record.value for record in records_in(compacted([batch]))] == [b"2", b"3"]
 
 
+@pytest.mark.parametrize(
+    "offsets",
+    [(2, 3), (2, 2), (1, 3), (2, 5)],
+    ids=["right", "repeated", "before the batch", "after the batch"],
+)
+def test_wrong_offsets_neither_lose_a_key_nor_keep_a_replaced_value(offsets: tuple[int, int]) -> None:
+    builder = RecordBatchBuilder(base_offset=2)
+    builder.append(5, b"c", b"new", offset=offsets[0])
+    builder.append(5, b"e", b"old", offset=offsets[1])
+    first = build_batch([(b"a", b"new"), (b"d", b"old")])
+    last = build_batch([(b"d", b"old"), (b"d", b"new"), (b"e", b"new")], base_offset=4)
+    found = records_in(compacted([first, builder.build(last_offset=3), last]))
+    assert [(record.key, record.value) for record in found] == [(key, b"new") for key in (b"a", b"c", b"d", b"e")]
+
+
+def test_no_key_of_a_large_map_is_lost() -> None:
+    batch = build_batch([(b"%d" % number, b"") for number in range(OFFSETS_PER_STEP + 1)])
+    assert compacted([batch]) == [batch]
+
+
 def test_records_without_a_key_are_removed() -> None:
     assert [record.value for record in records_in(compacted([build_batch([(None, b"1"), (b"a", b"2")])]))] == [b"2"]
 
@@ -157,13 +178,13 @@ def test_long_keys_with_a_common_prefix_are_distinguished() -> None:
 
 
 def test_keys_beyond_the_map_capacity_are_compacted_in_later_rounds() -> None:
-    keys = [b"%d" % number for number in range(3 * RECORDS_PER_STEP)]
+    keys = [b"%d" % number for number in range(3 * LISTED_PER_STEP)]
     batches = [build_batch([(key, b"v") for key in keys], base_offset=offset) for offset in (0, len(keys))]
-    newest = newest_of(batches, keys_max=RECORDS_PER_STEP)
-    assert (newest.is_full, newest.end_offset) == (True, RECORDS_PER_STEP)
+    newest = newest_of(batches, keys_max=LISTED_PER_STEP)
+    assert (newest.is_full, newest.end_offset) == (True, LISTED_PER_STEP)
     assert len(list(records_in(compacted(batches, newest)))) == 2 * len(keys)
     for _ in range(5):
-        newest = newest_of(batches, newest.end_offset, keys_max=RECORDS_PER_STEP)
+        newest = newest_of(batches, newest.end_offset, keys_max=LISTED_PER_STEP)
         batches = [bytes(batch) for batch in compacted(batches, newest) if batch is not None]
     assert newest.end_offset == 2 * len(keys)
     assert [record.offset for record in records_in(batches)] == list(range(len(keys), 2 * len(keys)))

@@ -73,5 +73,5 @@ def test_a_stored_timestamp_beyond_64_bits_is_refused(base: int, delta: int) -> 
 
 
 def test_large_stored_records_get_a_step_each() -> None:
-    batch = build_batch([(b"k", bytes(1 << 20))] * 3)
+    batch = build_batch([(b"k", bytes(4 << 20))] * 3)
     assert [len(records) for records in list_records(memoryview(batch)[HEADER_SIZE:], read_header(batch))] == [1, 1, 1]

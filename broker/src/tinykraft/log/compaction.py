@@ -15,6 +15,7 @@ delete horizon is the time after which its tombstones or its marker may be dropp
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from hashlib import blake2b
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer
@@ -30,9 +31,10 @@ from tinykraft.log.transactions import AbortedTransaction
 if TYPE_CHECKING:
     from tinykraft.log.record_walk import WalkedRecord
 
-# One round of compaction maps about this many keys at most (160 bytes each). Later records wait for the next round.
+# One round of compaction maps about this many keys at most (200 bytes each). Later records wait for the next round.
 KEYS_MAX = 250_000
 HASH_BYTES = 40  # Longer keys are represented by a hash of this size. Hashing is slow, and the text of a UUID needs none.
+OFFSETS_PER_STEP = 2_000  # How many of the map's offsets one step copies.
 LATEST_MS = 2**63 - 1  # The largest timestamp that a batch header can hold.
 ABORTED_OFFSETS = 2_000  # Aborted transactions are loaded for this many offsets at a time.
 
@@ -67,11 +69,17 @@ class NewestOffsets:
         self.is_full = False
         self._keys_max = keys_max
         self._newest: dict[bytes, int] = {}
+        # Whether every record so far has an offset of its own. A client can store wrong ones in an uncompressed batch.
+        self._has_unique_offsets = True
+        self._last_offset = NO_OFFSET  # That of the last record or batch that was read.
+        self._survivors: set[int] | None = None
 
     def add(self, header: BatchHeader, batch: Buffer, *, is_aborted: bool = False) -> Iterator[None]:
         """Map the keys of the next batch. If the map fills up, `end_offset` may stop in the middle of the batch."""
         if self.is_full:
             return
+        self._survivors = None
+        self._note_border(header.base_offset - 1)
         if header.last_offset >= self.end_offset and not (is_aborted or header.is_control):
             payload = yield from decompressed(batch, header)
             records_left = header.records_count
@@ -80,16 +88,26 @@ class NewestOffsets:
                 records_left -= len(records)
                 if records_left:
                     if self._fill():
+                        self._has_unique_offsets &= self._last_offset < header.last_offset
                         self.end_offset = max(self.end_offset, header.base_offset + records[-1].offset_delta + 1)
                         return
                     yield
+        self._note_border(header.last_offset)
         self.end_offset = max(self.end_offset, header.next_offset)
         self._fill()
+
+    def _note_border(self, offset: int) -> None:
+        """Note a border between batches, which no offset so far should have passed."""
+        self._has_unique_offsets &= self._last_offset <= offset
+        self._last_offset = offset
 
     def _map(self, records: list["WalkedRecord"], base_offset: int) -> None:
         for record in records:
             key = record.key
             offset = base_offset + record.offset_delta
+            if offset <= self._last_offset:
+                self._has_unique_offsets = False
+            self._last_offset = offset
             if key is not None and offset >= self.end_offset:
                 self._newest[key if len(key) < HASH_BYTES else _hash(key)] = offset
 
@@ -97,6 +115,24 @@ class NewestOffsets:
         """Update `is_full`, and return it."""
         self.is_full = len(self._newest) >= self._keys_max
         return self.is_full
+
+    def survivors(self, header: BatchHeader) -> Steps[set[int] | None]:
+        """Return the newest offsets of all keys if they alone tell which of this batch's records are the newest, or else None.
+
+        Looking up a key misses the CPU's caches several times. Looking up consecutive offsets rarely does.
+        """
+        is_mapped = self.start_offset <= header.base_offset <= header.last_offset <= self._last_offset
+        if not (is_mapped and self._has_unique_offsets):
+            return None
+        if self._survivors is None:
+            survivors: set[int] = set()
+            offsets = iter(self._newest.values())
+            for done in range(0, len(self._newest), OFFSETS_PER_STEP):
+                if done:
+                    yield
+                survivors.update(islice(offsets, OFFSETS_PER_STEP))
+            self._survivors = survivors
+        return self._survivors
 
     def has_newer(self, key: bytes, offset: int) -> bool:
         return self._newest.get(key if len(key) < HASH_BYTES else _hash(key), NO_OFFSET) > offset
@@ -147,11 +183,12 @@ class Compaction:
             return (yield from self._compact_marker(header, batch, horizon_ms, expired=expired))
         kept = FilteredBatch(header)
         if not is_aborted:
+            survivors = yield from self._newest.survivors(header)
             payload = yield from decompressed(batch, header)
             for step, records in enumerate(list_records(payload, header)):
                 if step:
                     yield
-                kept.add(payload, self._staying(records, header.base_offset, expired=expired))
+                kept.add(payload, self._staying(records, header.base_offset, survivors, expired=expired))
         if not kept.count:
             return self.emptied(header) if self._is_last_of_producer(header) else None
         self._note_remaining(header)
@@ -199,8 +236,12 @@ class Compaction:
         """Return whether a batch remains of the transaction that this producer's next marker ends."""
         return producer_id in self._in_transaction
 
-    def _staying(self, records: list["WalkedRecord"], base_offset: int, *, expired: bool) -> list["WalkedRecord"]:
+    def _staying(
+        self, records: list["WalkedRecord"], base_offset: int, survivors: set[int] | None, *, expired: bool
+    ) -> list["WalkedRecord"]:
         """Return the records that the map does not cover, and the newest of each key unless it is an `expired` tombstone."""
+        if survivors is not None and not expired:
+            return [record for record in records if base_offset + record.offset_delta in survivors]
         newest = self._newest
         staying = []
         for record in records:

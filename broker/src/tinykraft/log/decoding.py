@@ -9,7 +9,7 @@ from tinykraft_wire.record.compression import NONE, SNAPPY, TooLarge, decompress
 
 from tinykraft.clock.slices import Steps
 
-# Listing and using this many records takes less than a millisecond. Headers and large records count extra (`record_walk`).
+# Compaction yields between two batches once it has passed this many records. Within a batch, `record_scan` sizes the steps.
 RECORDS_PER_STEP = 100
 # The most that is decompressed in one step. A larger batch goes to the thread of `decompressor`.
 DECOMPRESSED_PER_STEP_BYTES = 2 << 20

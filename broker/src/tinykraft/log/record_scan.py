@@ -10,13 +10,13 @@ from tinykraft_wire.record.batch import LOG_APPEND_TIME_FLAG, BatchHeader
 from tinykraft_wire.record.records import InvalidRecord
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import RECORDS_PER_STEP
 from tinykraft.log.walk_loader import record_walk
 
 if TYPE_CHECKING:
     from tinykraft.log.record_walk import RecordWalk, WalkedRecord
 
 SCANNED_PER_STEP = 1000  # This many records, or record headers, take the interpreter about a millisecond.
+LISTED_PER_STEP = 400  # Fewer if they are listed, because the caller then works on each.
 INT_BYTES, LONG_BYTES = 5, 10  # The longest varints of 32 and of 64 bits.
 TIMESTAMP_MIN = -(2**63)
 TIMESTAMP_MAX = 2**63 - 1
@@ -58,7 +58,7 @@ def list_records(data: bytes | memoryview, header: BatchHeader) -> Iterator[list
         records: list[WalkedRecord] = []
         problem = None
         try:
-            walk.advance(RECORDS_PER_STEP, records)
+            walk.advance(LISTED_PER_STEP, records)
         except InvalidRecord as error:
             problem = error.message
         oldest = timestamp_of(header, walk.min_timestamp_delta)

@@ -37,6 +37,7 @@ WITHOUT_KEYS = build_batch([Record(0, 1000, None, b"v")] * MANY, codec=ZSTD)
 @pytest.fixture(autouse=True)
 def topics(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.log.record_scan.SCANNED_PER_STEP", RECORDS_PER_STEP)  # Keeps the batches small.
+    monkeypatch.setattr("tinykraft.log.record_scan.LISTED_PER_STEP", RECORDS_PER_STEP)
     monkeypatch.setattr("tinykraft.log.validation.SCANNED_PER_STEP", RECORDS_PER_STEP)
     node.topic("compacted", cleanup_policy="compact")
     node.topic("t")
