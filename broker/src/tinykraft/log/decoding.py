@@ -42,8 +42,15 @@ def decompressed_at_once(batch: Buffer, header: BatchHeader) -> bytes | memoryvi
     try:
         buffer = _spare_buffers.pop()
     except IndexError:
-        buffer = memoryview(bytearray(DECOMPRESSED_PER_STEP_BYTES))
+        buffer = _new_buffer()
     try:
         return bytes(buffer[: decompress_into(codec, payload, buffer)])
     finally:
         _spare_buffers.append(buffer)
+
+
+def _new_buffer() -> memoryview:
+    # A codec allocates its working memory for each batch, and glibc would return that to the kernel each time: the page faults
+    # double zstd's cost. Freeing one larger block raises the thresholds for that (M_MMAP_THRESHOLD in mallopt(3)).
+    bytes(2 * DECOMPRESSED_PER_STEP_BYTES)
+    return memoryview(bytearray(DECOMPRESSED_PER_STEP_BYTES))
