@@ -7,6 +7,7 @@ later round, in which the batches are in the clean part. The second argument of 
 a stepwise generator to its result.
 """
 
+import random
 from collections.abc import Iterable, Iterator, Mapping
 
 import pytest
@@ -17,7 +18,7 @@ from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft.log.record_scan import LISTED_PER_STEP
 from tinykraft_wire.record.batch import Buffer, TimestampType, check_crc, read_header
 from tinykraft_wire.record.builder import ControlType, RecordBatchBuilder, build_batch, build_control_batch
-from tinykraft_wire.record.compression import CODEC_NAMES
+from tinykraft_wire.record.compression import CODEC_NAMES, LZ4
 from tinykraft_wire.record.records import Record, iter_records
 
 pytestmark = pytest.mark.usefixtures("each_form")
@@ -145,6 +146,14 @@ def test_wrong_offsets_neither_lose_a_key_nor_keep_a_replaced_value(offsets: tup
     last = build_batch([(b"d", b"old"), (b"d", b"new"), (b"e", b"new")], base_offset=4)
     found = records_in(compacted([first, builder.build(last_offset=3), last]))
     assert [(record.key, record.value) for record in found] == [(key, b"new") for key in (b"a", b"c", b"d", b"e")]
+
+
+def test_a_well_compressed_lz4_batch_does_not_grow() -> None:
+    rng = random.Random(0)
+    words = [rng.randbytes(4) for _ in range(20)]
+    batch = build_batch([(b"%d" % (number % 49), b"".join(rng.choices(words, k=100))) for number in range(50)], codec=LZ4)
+    (remains,) = compacted([batch])
+    assert len(remains) < len(batch)
 
 
 def test_no_key_of_a_large_map_is_lost() -> None:

@@ -31,5 +31,5 @@ def decompress_aside(codec: int, data: Buffer) -> Steps[memoryview]:
 
 def _decompress(codec: int, data: Buffer) -> memoryview:
     # Unlike a bytearray, an anonymous map is not cleared under the GIL, and takes memory only where it is written.
-    out = memoryview(mmap.mmap(-1, DECOMPRESSED_BYTES_MAX, flags=mmap.MAP_PRIVATE))
+    out = memoryview(mmap.mmap(-1, DECOMPRESSED_BYTES_MAX, access=mmap.ACCESS_COPY))
     return out[: decompress_into(codec, data, out)]

@@ -49,15 +49,22 @@ class FilteredBatch:
             if delete_horizon_ms != header.base_timestamp:
                 payload = yield from _with_base_timestamp(memoryview(payload), header, delete_horizon_ms)
             header = header._replace(attributes=header.attributes | DELETE_HORIZON_FLAG, base_timestamp=delete_horizon_ms)
-        batch = bytearray(HEADER_SIZE)  # Room for the header, which `stamp` fills in, with a new checksum.
-        level = LZ4_FAST_LEVEL if header.codec == LZ4 else None
-        for step, part in enumerate(compress_in_parts(header.codec, payload, level)):
-            if step:
-                yield
-            batch += part
+        batch = yield from _compressed(payload, header.codec, LZ4_FAST_LEVEL if header.codec == LZ4 else None)
+        if header.codec == LZ4 and len(batch) > self._header.size:  # The producer compressed it better.
+            batch = yield from _compressed(payload, LZ4, None)
         header = header._replace(batch_length=len(batch) - LOG_OVERHEAD)
         _, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
         return b"".join(parts)
+
+
+def _compressed(payload: bytearray, codec: int, level: int | None) -> Steps[bytearray]:
+    """Return room for a batch's header, followed by the compressed payload."""
+    batch = bytearray(HEADER_SIZE)
+    for step, part in enumerate(compress_in_parts(codec, payload, level)):
+        if step:
+            yield
+        batch += part
+    return batch
 
 
 def _with_base_timestamp(payload: memoryview, header: BatchHeader, base_timestamp: int) -> Steps[bytearray]:

@@ -70,7 +70,8 @@ class PartitionLog(LocalLog):
         whose transaction has ended since `ProducerState.start_verification`. `is_checked` says that the caller has validated it.
         """
         header, batch = only_batch(buffer)
-        repaired = None if is_checked else validate_client_batch(batch, header, self.rules, now_ms)
+        is_valid = is_checked and len(batch) <= self.rules.max_message_bytes  # The limit may have been lowered since.
+        repaired = None if is_valid else validate_client_batch(batch, header, self.rules, now_ms)
         if repaired is not None:
             header, batch = repaired
         if header.producer_id >= 0:

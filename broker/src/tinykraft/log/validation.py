@@ -48,7 +48,7 @@ from tinykraft_wire.record.records import InvalidRecord
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert, renumber
-from tinykraft.log.decoding import decompressed, decompressed_at_once
+from tinykraft.log.decoding import BLOCKS_PER_STEP, decompressed, decompressed_at_once
 from tinykraft.log.record_scan import SCANNED_PER_STEP, Scanned, scan_records, timestamp_of, walk_in_steps
 from tinykraft.log.walk_loader import record_walk
 
@@ -68,6 +68,7 @@ QUICK_RECORDS_MAX = 3000
 # For `QuickCheck`, a batch costs as much as this many records, and this many of its bytes cost as much as one.
 WORK_PER_BATCH = 10
 BYTES_PER_WORK = 1024
+COMPRESSED_BYTES_PER_WORK = 100
 
 
 class RecordError(NamedTuple):
@@ -128,9 +129,12 @@ class QuickCheck:
                 return False
             _validate_header(batch, header, rules)
             records = decompressed_at_once(batch, header)
+            self._work_left -= WORK_PER_BATCH + len(records) // BYTES_PER_WORK
+            if header.codec != NONE:
+                self._work_left -= len(batch) // COMPRESSED_BYTES_PER_WORK
             if header.codec == LZ4:
-                _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
-            self._work_left -= WORK_PER_BATCH + max(len(batch), len(records)) // BYTES_PER_WORK
+                for _ in _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:]):
+                    return False  # It has more blocks than one step may read.
             walk = record_walk.RecordWalk(records, header.records_count)
             while not walk.is_done and self._may_go_on():
                 self._work_left -= walk.advance(self._work_left, None)
@@ -300,7 +304,7 @@ def _rewritten(
     """Validate the records, and recompress them if the rules require it. Return None if the batch is unchanged."""
     records = yield from decompressed(batch, header)
     if header.codec == LZ4 and rules.checks_every_record:
-        _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
+        yield from _validate_lz4_frame(memoryview(batch)[HEADER_SIZE:])
     walk = yield from walk_in_steps(records, header)
     oldest = timestamp_of(header, walk.min_timestamp_delta)
     newest = timestamp_of(header, walk.max_timestamp_delta)
@@ -326,12 +330,16 @@ def _rewritten(
     return (yield from convert(records, header, rules.compression, rules.max_message_bytes))
 
 
-def _validate_lz4_frame(data: memoryview) -> None:
+def _validate_lz4_frame(data: memoryview) -> Steps[None]:
     """Refuse lz4 data that our codec has read and Kafka's cannot: linked blocks, or more than one frame."""
     flags = data[4] if len(data) > 4 else 0
     at = 7 + (flags & 0x08)  # The magic number, three bytes of the descriptor, and perhaps the content's size.
+    blocks = 0
     while size := int.from_bytes(data[at : at + 4], "little"):
         at += 4 + (size & 0x7FFFFFFF) + (4 if flags & 0x10 else 0)  # A block's size, its bytes, and perhaps its checksum.
+        blocks += 1
+        if blocks % BLOCKS_PER_STEP == 0:
+            yield
     if not flags & 0x20 or at + 4 + (flags & 0x04) != len(data):  # The end mark, and perhaps the content's checksum.
         raise InvalidRecord("lz4 data must be one frame of independent blocks")
 

@@ -7,6 +7,7 @@ builds a record batch with the timestamps 1000, 1001, and so on. `list_offsets(*
 0, 1, ... of t, and `found` returns the (timestamp, offset, leader epoch) of one lookup.
 """
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -106,6 +107,13 @@ def test_a_request_of_many_batches_yields(node: Node, count: int) -> None:
     assert client.correlation_ids == []
     answers(client)
     assert [node.partition("wide", index).log.log_end_offset for index in range(partitions)] == [count] * partitions
+
+
+def test_a_size_limit_that_is_lowered_during_the_check_applies(node: Node) -> None:
+    client = producer(node, LARGE)
+    log = node.partition("compacted").log
+    log.rules = replace(log.rules, max_message_bytes=len(LARGE) - 1)
+    assert answers(client)[0].error_code == ErrorCode.MESSAGE_TOO_LARGE
 
 
 def test_the_end_of_the_stream_is_not_read_before_the_append(node: Node) -> None:

@@ -148,6 +148,20 @@ def _compress_snappy(data: memoryview) -> Iterator[bytes]:
         yield len(block).to_bytes(4, "big") + block
 
 
+def count_snappy_blocks(data: memoryview, count_max: int) -> int:
+    """Count the blocks and stream headers of snappy data without decompressing it, but stop at `count_max`."""
+    if data[: len(_XERIAL_MAGIC)] != _XERIAL_MAGIC:
+        return 1
+    count = position = 0
+    while position < len(data) and count < count_max:
+        if data[position : position + len(_XERIAL_MAGIC)] == _XERIAL_MAGIC:
+            position += len(_XERIAL_HEADER)
+        else:
+            position += 4 + int.from_bytes(data[position : position + 4], "big")
+        count += 1
+    return count
+
+
 def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:
     if bytes(data[: len(_XERIAL_MAGIC)]) != _XERIAL_MAGIC:
         return _decompress_snappy_block(data, limit_bytes)
