@@ -178,7 +178,7 @@ class PartitionLog(LocalLog):
         config = self.config
         return self.segments[-1].should_roll(
             header,
-            header.last_offset,
+            header.base_offset + header.last_offset_delta,
             size,
             now_ms,
             segment_bytes=config.segment_bytes if self.roll_bytes is None else min(config.segment_bytes, self.roll_bytes),
@@ -201,7 +201,7 @@ class PartitionLog(LocalLog):
 
     def _append(self, headers: Sequence[BatchHeader], buffers: Sequence[Buffer]) -> None:
         """Write batches to the active segment and advance the log end offset. Every append goes through here."""
-        if self.is_rebuilding_producers:
+        if self._producers.is_rebuilding:
             # Finish the rebuild first. It would otherwise replay these batches too, and they would be applied twice.
             self._producers.current()
         try:

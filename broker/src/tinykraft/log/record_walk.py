@@ -44,9 +44,9 @@ class RecordWalk:
         self._count = count
         self._position = 0
         self._pause_index = 0  # Where `advance` returns. Any work besides the records themselves lowers it.
-        # The last record's timestamp delta, and its encoding if that is one byte (otherwise -1).
+        # The last record's timestamp delta, and its encoding if that is one byte (otherwise -1). The first is usually 0.
         self._timestamp_delta = 0
-        self._timestamp_byte = -1
+        self._timestamp_byte = 0
         self.index = 0  # That of the next record.
         self.is_done = False
         # What is known about the records so far.

@@ -154,6 +154,12 @@ def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
 
     Raises InvalidRecord if there is no whole batch, more than one, or an old format, and CorruptBatch for an impossible size.
     """
+    try:
+        header = read_header(buffer)
+        if header.size == len(buffer):
+            return header, buffer
+    except CorruptBatch:
+        pass  # The checks below find the error that Kafka reports.
     size = _frame_size(buffer, 0)
     if size is None or len(buffer) < size:
         raise InvalidRecord("a Produce request must have exactly one whole record batch per partition, and it has none")
@@ -161,8 +167,6 @@ def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
     if magic < MAGIC:  # The magic byte is the version of the batch format.
         raise InvalidRecord(f"only record batches with magic {MAGIC} are accepted, this one has magic {magic}")
     header = read_header(buffer)
-    if len(buffer) == size:
-        return header, buffer
     following = _frame_size(buffer, size)
     if following is not None and len(buffer) - size >= following:
         raise InvalidRecord("a Produce request must have exactly one record batch per partition, and it has more")
