@@ -194,6 +194,13 @@ def test_one_check_deletes_all_expired_segments_without_blocking_on_the_disk(mon
     assert log.log_start_offset == 12
 
 
+def test_a_scan_that_may_not_wait_has_only_plain_steps() -> None:
+    node = Node()
+    log = uncached_and_expired(node, node.start())
+    assert set(log.scan_expired(NOW)) == {None}
+    assert log.apply_retention(NOW, 12) == 3
+
+
 def cached_only(pread: Callable[[SimulatedFile, int, int], bytes]) -> Callable[[SimulatedFile, int, int], bytes]:
     def checked(file: SimulatedFile, length: int, position: int) -> bytes:
         assert file.cached_bytes(length, position) == length, "the event loop waits for the disk"

@@ -133,6 +133,14 @@ def test_only_one_new_replica_asks_for_more_and_only_while_it_lags_behind_large_
     assert limits_after(400, high_watermark=0) == [100, 100]
 
 
+def test_one_large_batch_before_small_ones_does_not_enlarge_the_next_fetch(world: World) -> None:
+    world.partitions[0].image = replace(world.partitions[0].image, adding=(1,))
+    mixed = records(0, 0, 400).records + records(0, 400).records + records(0, 401).records
+    world.answer(nothing(0, records=mixed, high_watermark=10_000))
+    (asked,) = world.request().topics[0].partitions
+    assert (asked.fetch_offset, asked.partition_max_bytes) == (402, 100)
+
+
 def test_only_one_fetch_is_in_flight(world: World) -> None:
     world.follow(0, 1)
     world.turn(10_000)

@@ -65,6 +65,7 @@ class LocalLog:
     cleaned: Segment | None = None  # The segment that compaction is writing, or has failed to delete.
     # Whether a new start offset of a compacted log is waiting for an fsync.
     _start_awaits_fsync = False
+    _segments_removed = 0
 
     def __init__(
         self,
@@ -123,10 +124,9 @@ class LocalLog:
             on_cut=on_cut,
         )
         self.on_rolled: Callable[[], None] = lambda: None  # Called when a rolled segment has become durable.
-        self._segments_removed = 0
         self._deleted: set[Segment] = set()  # Segments that await their deletion; responses may have their files open.
-        self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
-        self._retention.own_start_offset = self.log_end_offset
+        self._reader = LogReader(self.segments, self.slice_failed)
+        self._retention = Retention(self.segments, self.log_end_offset)
 
     def configure(self, config: LogConfig) -> None:
         self.config = config
@@ -415,10 +415,12 @@ class LocalLog:
             self._start_awaits_fsync = True
             self.flush_soon(durable)
 
-    def scan_expired(self, now_ms: int, *, most: int = sys.maxsize) -> DiskSteps:
+    def scan_expired(self, now_ms: int, *, most: int = sys.maxsize, may_wait: bool = False) -> DiskSteps:
         """Read the timestamps that `apply_retention` needs to delete up to `most` segments by time, in steps."""
         try:
-            for step in self._retention.scan_expired(self.config, now_ms, most) if deletes(self.config) else ():
+            for step in (
+                self._retention.scan_expired(self.config, now_ms, most, may_wait=may_wait) if deletes(self.config) else ()
+            ):
                 yield step
                 if self.durability.closed:
                     return

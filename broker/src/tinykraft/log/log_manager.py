@@ -510,12 +510,11 @@ class LogManager:
             scanned = None
             while is_retained(key, partition_log) and partition_log.segments[0] is not scanned:
                 scanned = partition_log.segments[0]
-                yield from partition_log.scan_expired(self._clock.wall_ms(), most=1)
+                yield from partition_log.scan_expired(self._clock.wall_ms(), most=1, may_wait=True)
                 yield from drop_unread(key, partition_log)
 
         # These are two tasks, so that a long scan never delays what needs no reading. A full disk may be waiting for that.
-        self._in_each_log("retention", drop_unread)
-        self._in_each_log("retention scan", scan_and_drop)
+        self._in_each_log("retention", drop_unread, then=lambda: self._in_each_log("retention scan", scan_and_drop))
 
     def expire_producers(self, expiration_ms: int) -> None:
         """Forget the producers that have not written for `expiration_ms`, in time slices."""
@@ -529,8 +528,10 @@ class LogManager:
 
         self._in_each_log("producer expiry", expire)
 
-    def _in_each_log(self, task: str, work: Callable[[Key, PartitionLog], Iterator[Wait | None]]) -> None:
-        """Run a periodic task on each open log, in time slices. Do nothing if the task's previous run has not ended."""
+    def _in_each_log(
+        self, task: str, work: Callable[[Key, PartitionLog], Iterator[Wait | None]], then: Callable[[], None] = lambda: None
+    ) -> None:
+        """Run a periodic task on each open log, in time slices, and call `then`. Do nothing if its previous run has not ended."""
 
         def run() -> DiskSteps:
             for number, (key, partition_log) in enumerate(list(self.logs.items()), start=1):
@@ -539,6 +540,7 @@ class LogManager:
                 if number % LOGS_PER_STEP == 0:
                     yield None
             self._running.remove(task)
+            then()
 
         if task not in self._running:
             self._running.add(task)

@@ -39,6 +39,7 @@ class PartitionLog(LocalLog):
 
     # Internal topics may use part of the reserve, so that groups can keep consuming. The essential (metadata) log may use all.
     is_internal = is_essential = False
+    mean_batch_bytes = 0  # The mean size of the batches in the last append as a follower.
     _refused_at = -1  # The log end offset at which the disk last refused an append.
 
     @property
@@ -114,6 +115,7 @@ class PartitionLog(LocalLog):
         gap. A disk error in the middle leaves the earlier batches. Rolling by time uses the batches' timestamps.
         """
         batches = leader_batches(buffer, self.log_end_offset, contiguous=contiguous)
+        self.mean_batch_bytes = len(buffer) // len(batches)
         position = 0
         while position < len(batches):
             position += self._write_run(batches[position:])

@@ -37,10 +37,10 @@ class _Scan:
 
 
 class Retention:
-    def __init__(self, segments: Sequence[Segment]) -> None:
+    def __init__(self, segments: Sequence[Segment], own_start_offset: int = sys.maxsize) -> None:
         self._segments = segments
         # All batches from this offset on were appended by this process as the leader. Its log keeps this up to date.
-        self.own_start_offset = sys.maxsize
+        self.own_start_offset = own_start_offset
         self._scans: dict[Segment, _Scan] = {}
         self._work = 0.0  # How much was scanned since a scan last yielded, in steps.
 
@@ -79,10 +79,11 @@ class Retention:
         newest_possible = segment.modified_ms() + config.message_timestamp_after_max_ms
         return now_ms - newest_possible <= config.retention_ms
 
-    def scan_expired(self, config: LogConfig, now_ms: int, most: int) -> DiskSteps:
+    def scan_expired(self, config: LogConfig, now_ms: int, most: int, *, may_wait: bool = False) -> DiskSteps:
         """Read those of the first `most` segments that `first_is_due` cannot judge otherwise. Raises OSError.
 
-        The log may change between the steps, but the caller must stop if it is closed.
+        The log may change between the steps, but the caller must stop if it is closed. With `may_wait`, a step may yield a
+        `Wait` for `Slices.add_disk_steps`. Without it, the scan blocks on the disk.
         """
         first = self._segments[:most]
         scans = self._scans = {segment: self._scans.get(segment) or _Scan() for segment in first}
@@ -91,7 +92,7 @@ class Retention:
                 return
             if self._needs_scan(segment, config, now_ms):
                 for step in self._scan(segment, scans[segment]):
-                    yield step
+                    yield step if may_wait else None
                     if self._scans is not scans or self._segments[: len(first)] != first:
                         return
             if not self._has_expired(segment, config, now_ms):

@@ -28,7 +28,6 @@ from tinykraft_wire.protocol.messages.fetch import (
     ReplicaState,
 )
 from tinykraft_wire.protocol.types import UUID
-from tinykraft_wire.record.batch import peek_size
 
 from tinykraft.client import ClientConnection
 from tinykraft.clock.port import Clock, Timer
@@ -420,7 +419,7 @@ class ReplicaFetcher:
             return
         partition.take_from_leader(records, data.high_watermark, data.log_start_offset)
         self.metrics.copied(len(records), is_being_added=partition.is_being_added)
-        if partition.lag and partition.is_being_added and _begins_with_large_batch(records):
+        if records and partition.lag and partition.is_being_added and partition.log.mean_batch_bytes >= LARGE_BATCH_BYTES:
             self._moving = partition
         elif partition is self._moving:
             self._moving = None
@@ -460,8 +459,3 @@ class ReplicaFetcher:
             )
         else:
             self._pause((partition.topic_id, partition.index), partition, "OFFSET_OUT_OF_RANGE")
-
-
-def _begins_with_large_batch(records: Buffer) -> bool:
-    size = peek_size(records)
-    return size is not None and size >= LARGE_BATCH_BYTES
