@@ -60,9 +60,11 @@ def value_of(number: int, key: int) -> bytes:
     return random.Random(number * KEYS + key).randbytes(4000)
 
 
-def write(address: str, codec: str, rounds: range) -> None:
+def write(address: str, codec: str, rounds: range, *, is_idempotent: bool = True) -> None:
     """Write one batch per round, with a unique key followed by all shared keys. Every fifth round deletes the even keys."""
-    producer = Producer({"bootstrap.servers": address, "compression.type": codec, "linger.ms": 100, "enable.idempotence": True})
+    producer = Producer(
+        {"bootstrap.servers": address, "compression.type": codec, "linger.ms": 100, "enable.idempotence": is_idempotent}
+    )
     for number in rounds:
         producer.produce(codec, b"stays", b"round %d" % number)
         for key in range(KEYS):
@@ -142,7 +144,8 @@ def test_apache_kafka_recovers_our_compacted_segments_and_compacts_them_again(tm
         kafka.wait_ready()
         for codec in CODECS:
             assert last_values(read(address, codec)) == expected[codec]
-            write(address, codec, range(ROUNDS))  # This replaces every key, so Kafka's cleaner must read all our records.
+            # This replaces every key. An idempotent producer would get an id that the copied batches already have.
+            write(address, codec, range(ROUNDS), is_idempotent=False)
 
             def old_records(codec: str = codec) -> int:
                 return sum(offset < ROUNDS * (KEYS + 1) for offset, _, _ in read(address, codec))
