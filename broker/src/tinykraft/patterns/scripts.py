@@ -1,6 +1,7 @@
 """Tells which characters belong to a Unicode script, such as Greek. Python's `unicodedata` lacks that property.
 
-The table has the scripts of Unicode 6.0, because Kafka's RE2/J knows no later ones.
+The table is derived from the Script property of the Unicode Character Database 6.0.0, because Kafka knows no later scripts.
+That data is copyright Unicode, Inc., and is used under the Unicode License (https://www.unicode.org/license.txt).
 """
 
 from bisect import bisect_right
@@ -95,7 +96,8 @@ SCRIPTS = {
     "Kharoshthi": "10A00-10A03 10A05-10A06 10A0C-10A13 10A15-10A17 10A19-10A33 10A38-10A3A 10A3F-10A47 10A50-10A58",
     "Khmer": "1780-17DD 17E0-17E9 17F0-17F9 19E0-19FF",
     "Lao": (
-        "E81-E82 E84 E87-E88 E8A E8D E94-E97 E99-E9F EA1-EA3 EA5 EA7 EAA-EAB EAD-EB9 EBB-EBD EC0-EC4 EC6 EC8-ECD ED0-ED9 EDC-EDD"
+        "E81-E82 E84 E87-E88 E8A E8D E94-E97 E99-E9F EA1-EA3 EA5 EA7 EAA-EAB EAD-EB9 EBB-EBD EC0-EC4 EC6 EC8-ECD ED0-ED9 "
+        "EDC-EDD"
     ),
     "Latin": (
         "41-5A 61-7A AA BA C0-D6 D8-F6 F8-2B8 2E0-2E4 1D00-1D25 1D2C-1D5C 1D62-1D65 1D6B-1D77 1D79-1DBE 1E00-1EFF 2071 207F "
@@ -150,6 +152,7 @@ SCRIPTS = {
     "Ugaritic": "10380-1039D 1039F",
     "Vai": "A500-A62B",
     "Yi": "A000-A48C A490-A4C6",
+    # Surrogates and private use. Unicode also counts the unassigned code points, but Kafka does not.
     "Unknown": "D800-F8FF F0000-FFFFD 100000-10FFFD",
 }
 
