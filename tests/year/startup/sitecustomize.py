@@ -55,7 +55,9 @@ def hurry_periodic(module):
             self._event, self._woken_at = event, skipped()
             self.is_set = event.is_set
 
-        def wait(self, seconds):
+        def wait(self, seconds=None):
+            if seconds is None:
+                return self._event.wait()
             # A jump during the last run counts too, or a sweep would miss the day.
             deadline = time.monotonic() + self._woken_at + seconds
             while (left := deadline - hurried()) > 0 and not self._event.wait(min(left, POLL_SECONDS)):
