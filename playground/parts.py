@@ -27,14 +27,14 @@ NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600  # Both count only the time
 REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py", "storage/system_calls.py", "network/windows_loop.py"),
-    *("node/monitor.py", "node/metrics_page.py", "node/process.py", "server/metrics_listener.py"),
-    *("network/tls.py", "server/connections/tls_listener.py"),
+    *("node/monitor.py", "node/metrics_page.py", "node/process.py", "node/fault_handler.py", "node/garbage.py"),
+    *("network/tls.py", "server/connections/tls_listener.py", "config/providers.py"),
     *("server/security/certificates.py", "server/security/principal_rules.py", "sasl/oauthbearer.py"),
 )
 # The wire library's modules for clients on real sockets and files.
 REAL_CLIENTS = (
     *("access_tokens", "blocking", "client_file", "connecting", "failover", "file_lock"),
-    *("offers", "process_exit", "rights", "security", "spelling"),
+    *("offers", "port_check", "process_exit", "rights", "security", "spelling"),
 )
 # Each source directory, and the path prefixes in it that are left out.
 SOURCES = (
