@@ -7,14 +7,17 @@ from bench.report.table import number
 
 READMES = ("README.md", "README.ko.md")
 KILLED = ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement")
-# For each row of a README's table, its rows under "Three brokers". The largest of their values, or worst cases, is shown.
+WITHOUT_COMPILER = "without a compiler, produce 100 B events, plain, MB/s"
+MANY_PARTITIONS = "CPU of a request to 200 partitions, ms"
+# For each row of a README's table, a full table and its rows there. The largest of their values, or worst cases, is shown.
 ROWS = (
-    KILLED,
-    ("leader stopped (SIGSTOP), s without acknowledgement",),
-    ("memory idle, MB",),
-    ("every record checked, produce 1 kB, MB/s",),
-    ("consume 1 kB, MB/s",),
-    ("transactions of 100 records, per s",),
+    ("Three brokers", KILLED),
+    ("Three brokers", ("leader stopped (SIGSTOP), s without acknowledgement",)),
+    ("Three brokers", ("memory idle, MB",)),
+    ("Three brokers", ("produce 1 kB, MB/s",)),
+    ("Three brokers", ("consume 1 kB, MB/s",)),
+    ("One broker", (MANY_PARTITIONS,)),
+    ("One broker", (WITHOUT_COMPILER,)),
 )
 MEMORY, MEMORY_STEP_MB = "memory of the whole board after use, MB", 50
 # The rows of the table, and the text up to the board's memory.
@@ -29,10 +32,10 @@ def updated(readme: str, tables: Tables) -> str:
     if section is None:
         raise LookupError("the README has no table of headline figures")
     lines = []
-    for line, names in zip(section[2].splitlines(), ROWS, strict=True):
+    for line, (title, names) in zip(section[2].splitlines(), ROWS, strict=True):
         _, label, *cells, _ = line.split("|")
         for column, cell in enumerate(cells):
-            if printed := figure(tables.get("Three brokers", ()), names, column + 1):
+            if printed := figure(tables.get(title, ()), names, column + 1):
                 value = number(printed)
                 cells[column] = NUMBER.sub(f"{value:,.0f}" if value >= 10 else f"{value:.2g}", cell, count=1)
         lines.append(f"|{label}|{'|'.join(cells)}|\n")

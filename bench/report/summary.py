@@ -6,14 +6,13 @@ The page has a few rows in plain words, and no goals. Its values are copied as t
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bench.report.headlines import KILLED, Tables, figure
+from bench.report.headlines import KILLED, MANY_PARTITIONS, WITHOUT_COMPILER, Tables, figure
 from bench.report.table import THEIRS, number, quotient, rounded
 
 HIGHER, LOWER = "higher", "lower"
 # A ratio in this range counts as a tie. The page's text names it too.
 LEVEL_FROM, LEVEL_TO = 0.95, 1.05
 NOT_MEASURED = "not measured"
-CHECKED, UNCHECKED = "with the check", "without the check"
 POST_PAGE = "CPU of a member's post page {}, all processes, ms"
 
 
@@ -37,30 +36,33 @@ THREE_BROKERS = _lines(
     "Three brokers",
     ("Start, until the first record is acknowledged (s)", LOWER, "start to first acknowledged record, s"),
     ("Memory of one idle broker (MB)", LOWER, "memory idle, MB"),
-    (f"Writing 1 kB records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 1 kB, MB/s"),
-    (f"Writing 1 kB records, {UNCHECKED} (MB/s)", HIGHER, "produce 1 kB, MB/s"),
-    (f"Writing 100-byte records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 100 B, MB/s"),
-    (f"Time to write a single record, {UNCHECKED} (ms)", LOWER, "acknowledged p50, ms"),
-    (f"Transactions of 100 records from one producer, {UNCHECKED} (per s)", HIGHER, "transactions of 100 records, per s"),
+    ("Writing 1 kB records (MB/s)", HIGHER, "produce 1 kB, MB/s"),
+    ("Writing 100-byte records (MB/s)", HIGHER, "produce 100 B, MB/s"),
+    ("Time to write a single record (ms)", LOWER, "acknowledged p50, ms"),
     ("Reading 1 kB records (MB/s)", HIGHER, "consume 1 kB, MB/s"),
     ("Pause in writes after `kill -9` of a leader, worst case (s)", LOWER, *KILLED),
     ("Pause in writes when a leader hangs (s)", LOWER, "leader stopped (SIGSTOP), s without acknowledgement"),
     ("Moving 2 GB to other brokers (s)", LOWER, "2 GB moved, s"),
-    ("Creating 1,000 partitions (s)", LOWER, "1,000 partitions created, s"),
+    ("Time to write during that move, p99 (ms)", LOWER, "acknowledged p99 while 2 GB move, ms"),
+    ("Creating 1,000 partitions, until each accepts a write (s)", LOWER, "1,000 partitions created and written to, s"),
 )
 ONE_BROKER = _lines(
     "One broker",
-    (f"Writing 1 kB records, {CHECKED} (MB/s)", HIGHER, "every record checked, produce 1 kB, MB/s"),
-    (f"Writing 1 kB records, {UNCHECKED} (MB/s)", HIGHER, "produce 1 kB, MB/s"),
-    (f"Writing 1 kB records over TLS, {UNCHECKED} (MB/s)", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
-    (
-        f"Writing 100-byte records when the client is not the limit, {CHECKED} (MB/s)",
-        HIGHER,
-        "every record checked, produce 100 B encoded in advance, MB/s",
-    ),
-    (f"CPU time to write 100-byte records, {CHECKED} (s per GB)", LOWER, "every record checked, produce 100 B, CPU-s per GB"),
-    (f"Time to write a single record, {UNCHECKED} (ms)", LOWER, "acknowledged p50, ms"),
-    (f"Time to write while 8 producers overload it, p99, {UNCHECKED} (ms)", LOWER, "acknowledged p99 to 8 processes, ms"),
+    ("Writing 1 kB records (MB/s)", HIGHER, "produce 1 kB, MB/s"),
+    ("Writing 1 kB records over TLS (MB/s)", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
+    ("Writing events (MB/s)", HIGHER, "produce 100 B events, plain, MB/s"),
+    ("Writing events with lz4 (MB/s)", HIGHER, "produce 100 B events, lz4, MB/s"),
+    ("Writing events with zstd (MB/s)", HIGHER, "produce 100 B events, zstd, MB/s"),
+    ("Writing events, installed without a compiler (MB/s)", HIGHER, WITHOUT_COMPILER),
+    ("CPU time to write events (s/GB)", LOWER, "produce 100 B events, plain, CPU-s per GB"),
+    ("CPU time to write events with lz4 (s/GB)", LOWER, "produce 100 B events, lz4, CPU-s per GB"),
+    ("CPU time to write events with zstd (s/GB)", LOWER, "produce 100 B events, zstd, CPU-s per GB"),
+    ("CPU time to compact events (s/GB)", LOWER, "compaction, plain, CPU-s per GB"),
+    ("CPU time of one write to 200 partitions (ms)", LOWER, MANY_PARTITIONS),
+    ("CPU time per record from 200 small producers (µs)", LOWER, "CPU of a single record from 200 producers, µs"),
+    ("CPU time to commit 10 offsets (µs)", LOWER, "CPU of a commit of 10 offsets, µs"),
+    ("Time to write a single record (ms)", LOWER, "acknowledged p50, ms"),
+    ("Time to write while 8 producers overload it, p99 (ms)", LOWER, "acknowledged p99 to 8 processes, ms"),
 )
 CELERY = _lines(
     "Celery",

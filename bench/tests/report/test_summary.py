@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from bench.report import board_table, table
+from bench.report import board_table, headlines, table
 from bench.report.document import ROOT, SUMMARY, Manual
-from bench.report.summary import LEVEL_FROM, LEVEL_TO, NOT_MEASURED, SECTIONS
+from bench.report.summary import HIGHER, LEVEL_FROM, LEVEL_TO, NOT_MEASURED, SECTIONS
 
 FRIDAY = {"all": "Friday"}
 READING, MOVING = ("consume 1 kB, MB/s", "Reading"), ("2 GB moved, s", "Moving")
@@ -69,6 +69,16 @@ def test_committed_page_has_the_values_of_the_committed_tables_and_their_quotien
         if peer:
             ours, theirs, ratio = (float(value.replace(",", "")) for value in values[:3])
             assert ratio == pytest.approx(ours / theirs, rel=0.0051, abs=0.0051), label
+
+
+def test_readmes_end_with_the_row_of_the_page_in_which_we_are_furthest_behind_kafka() -> None:
+    times_worse = {}
+    for title in ("Three brokers", "One broker"):
+        _, lines = SECTIONS[title]
+        for line, row in zip(lines, Manual().rows(title, SUMMARY), strict=True):
+            ratio = table.quotient(row[2], row[3])
+            times_worse[line.table, tuple(line.metrics)] = 1 / ratio if line.better == HIGHER else ratio
+    assert max(times_worse, key=times_worse.get) == headlines.ROWS[-1]
 
 
 def test_text_of_the_page_names_the_range_that_counts_as_level() -> None:
