@@ -1,7 +1,7 @@
 """Builds a batch from the records that compaction keeps of another one, by copying their bytes.
 
 The new batch has the old one's offsets, producer and codec. It also keeps the base timestamp, so the records' deltas stay valid.
-The exception is a new delete horizon, which is stored as the base timestamp (KIP-534): then each delta is encoded again.
+A delete horizon is stored as the base timestamp (KIP-534), so setting or removing one encodes each delta again.
 """
 
 from typing import TYPE_CHECKING
@@ -28,10 +28,13 @@ class FilteredBatch:
         self.has_tombstones = False
         self._header = header
         self._payload = bytearray()
+        self._first_timestamp_delta = 0
         self._max_timestamp_delta = TIMESTAMP_MIN
 
     def add(self, payload: bytes | memoryview, records: list["WalkedRecord"]) -> None:
         """Copy these records from the original batch's decompressed payload."""
+        if records and not self.count:
+            self._first_timestamp_delta = records[0].timestamp_delta
         self.count += len(records)
         for record in records:
             self._payload += payload[record.start : record.end]
@@ -45,16 +48,26 @@ class FilteredBatch:
         header = self._header._replace(records_count=self.count, attributes=self._header.attributes & ~DELETE_HORIZON_FLAG)
         max_timestamp = max(timestamp_of(header, self._max_timestamp_delta), NO_TIMESTAMP)
         payload = self._payload
+        base_timestamp = self._base_timestamp(delete_horizon_ms)
+        if base_timestamp != header.base_timestamp:
+            payload = yield from _with_base_timestamp(memoryview(payload), header, base_timestamp)
+            header = header._replace(base_timestamp=base_timestamp)
         if delete_horizon_ms is not None:
-            if delete_horizon_ms != header.base_timestamp:
-                payload = yield from _with_base_timestamp(memoryview(payload), header, delete_horizon_ms)
-            header = header._replace(attributes=header.attributes | DELETE_HORIZON_FLAG, base_timestamp=delete_horizon_ms)
+            header = header._replace(attributes=header.attributes | DELETE_HORIZON_FLAG)
         batch = yield from _compressed(payload, header.codec, LZ4_FAST_LEVEL if header.codec == LZ4 else None)
         if header.codec == LZ4 and len(batch) > self._header.size:  # The producer compressed it better.
             batch = yield from _compressed(payload, LZ4, None)
         header = header._replace(batch_length=len(batch) - LOG_OVERHEAD)
         _, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
         return b"".join(parts)
+
+    def _base_timestamp(self, delete_horizon_ms: int | None) -> int:
+        if delete_horizon_ms is not None:
+            return delete_horizon_ms
+        if self._header.delete_horizon_ms is None:
+            return self._header.base_timestamp
+        # Without its horizon, the batch equals the other replicas' again. A delta from a negative base could exceed 64 bits.
+        return max(timestamp_of(self._header, self._first_timestamp_delta), 0)
 
 
 def _compressed(payload: bytearray, codec: int, level: int | None) -> Steps[bytearray]:

@@ -417,10 +417,10 @@ class LocalLog:
 
     def scan_expired(self, now_ms: int, *, most: int = sys.maxsize, may_wait: bool = False) -> DiskSteps:
         """Read the timestamps that `apply_retention` needs to delete up to `most` segments by time, in steps."""
+        if not deletes(self.config):
+            return
         try:
-            for step in (
-                self._retention.scan_expired(self.config, now_ms, most, may_wait=may_wait) if deletes(self.config) else ()
-            ):
+            for step in self._retention.scan_expired(self.config, now_ms, most, may_wait=may_wait):
                 yield step
                 if self.durability.closed:
                     return
