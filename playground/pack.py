@@ -20,6 +20,8 @@ from playground import examples, replay
 LIBRARY, CLUSTER = "/lib/python314.zip", "/sources.zip"
 # Modules that Pyodide imports dynamically, which are always packed.
 ALWAYS = ("_pyodide/", "pyodide/", *(f"encodings/{name}." for name in ("__init__", "aliases", "utf_8", "latin_1", "ascii")))
+# The page has neither an interactive console nor network access, so it needs these only if something imports them.
+OPTIONAL = ("pyodide/console.", "pyodide/http/", "pyodide/_nodesock_transport.")
 EXAMPLE = """
 await create_topic("t")
 print(await produce("t", "k", "v"), await read("t", 0))
@@ -96,6 +98,6 @@ def main() -> dict[str, bytes]:
     do_everything()
     used = loaded()
     begin_step("compiling the standard library")
-    library = pack(LIBRARY, lambda name: name in used or name.startswith(ALWAYS))
+    library = pack(LIBRARY, lambda name: name in used or (name.startswith(ALWAYS) and not name.startswith(OPTIONAL)))
     begin_step("compiling the brokers")
     return {"library.zip": library, "cluster.zip": pack(CLUSTER)}
