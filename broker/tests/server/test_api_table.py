@@ -289,7 +289,7 @@ IO_MODULES_AT_START = {
     "tinykraft_wire.client.properties",
     "tinykraft_wire.client.retriable",
 }
-PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "crc32c", "cramjam", "uvloop"}
+PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "crc32c", "uvloop"}
 # A script that starts a broker, prints the modules that it has imported once it is ready, and stops it.
 START = """
 import os, signal, sys

@@ -4,9 +4,8 @@ Snappy is read both raw and in the framed format that Java writes. Decompression
 """
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Any
-
-import cramjam
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -45,7 +44,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
     if codec == NONE:
         return bytes(data)
     if codec == GZIP:
-        return bytes(cramjam.gzip.compress(data, level))
+        return bytes(_cramjam().gzip.compress(data, level))
     if codec == SNAPPY:
         return b"".join(_compress_snappy(memoryview(data)))
     if codec == LZ4:
@@ -53,7 +52,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
         compressor.compress(bytes(data))  # it accepts only bytes
         return bytes(compressor.finish())
     if codec == ZSTD:
-        return bytes(cramjam.zstd.compress(data, level))
+        return bytes(_cramjam().zstd.compress(data, level))
     raise _unknown(codec)
 
 
@@ -78,9 +77,9 @@ def compress_in_parts(codec: int, data: Buffer, level: int | None = None) -> Ite
 def _compressor(codec: int, level: int | None) -> Any:
     if codec == LZ4:
         # Kafka's reader accepts only frames of independent blocks.
-        return cramjam.lz4.Compressor(level, block_linked=False, content_checksum=False)
+        return _cramjam().lz4.Compressor(level, block_linked=False, content_checksum=False)
     if codec in (GZIP, ZSTD):
-        return (cramjam.gzip if codec == GZIP else cramjam.zstd).Compressor(level)
+        return _module(codec).Compressor(level)
     raise _unknown(codec)
 
 
@@ -93,7 +92,7 @@ def decompress(codec: int, data: Buffer, limit_bytes: int = DECOMPRESSED_BYTES_M
             return _decompress_snappy(memoryview(data), limit_bytes)
         if codec in (GZIP, LZ4, ZSTD):
             return _decompress_growing(_module(codec), data, limit_bytes)
-    except cramjam.DecompressionError as error:
+    except _cramjam().DecompressionError as error:
         raise _damaged(codec, error) from error
     raise _unknown(codec)
 
@@ -106,12 +105,19 @@ def decompress_into(codec: int, data: Buffer, out: memoryview) -> int:
         return len(whole)
     try:
         return int(_module(codec).decompress_into(data, out))
-    except cramjam.DecompressionError as error:
+    except _cramjam().DecompressionError as error:
         raise _too_large(len(out)) if _NO_ROOM in str(error) else _damaged(codec, error) from error
 
 
+@cache
+def _cramjam() -> Any:
+    import cramjam  # noqa: PLC0415 - It takes over a megabyte, and many processes never see a compressed batch.
+
+    return cramjam
+
+
 def _module(codec: int) -> Any:
-    return {GZIP: cramjam.gzip, LZ4: cramjam.lz4, ZSTD: cramjam.zstd}[codec]
+    return getattr(_cramjam(), CODEC_NAMES[codec])
 
 
 def _damaged(codec: int, error: Exception) -> CompressionError:
@@ -129,7 +135,7 @@ def _decompress_growing(module: Any, data: Buffer, limit_bytes: int) -> bytes:
         out = bytearray(size)
         try:
             return bytes(memoryview(out)[: module.decompress_into(data, out)])
-        except cramjam.DecompressionError as error:
+        except _cramjam().DecompressionError as error:
             if _NO_ROOM not in str(error):
                 raise
             if size >= limit_bytes:
@@ -144,7 +150,7 @@ def _too_large(limit_bytes: int) -> CompressionError:
 def _compress_snappy(data: memoryview) -> Iterator[bytes]:
     yield _XERIAL_HEADER
     for start in range(0, len(data), _XERIAL_BLOCK_BYTES):
-        block = bytes(cramjam.snappy.compress_raw(data[start : start + _XERIAL_BLOCK_BYTES]))
+        block = bytes(_cramjam().snappy.compress_raw(data[start : start + _XERIAL_BLOCK_BYTES]))
         yield len(block).to_bytes(4, "big") + block
 
 
@@ -179,7 +185,7 @@ def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:
         total += _snappy_length(data[start:end])
         if total > limit_bytes:
             raise _too_large(limit_bytes)
-        parts.append(bytes(cramjam.snappy.decompress_raw(data[start:end])))
+        parts.append(bytes(_cramjam().snappy.decompress_raw(data[start:end])))
         position = end
     return b"".join(parts)
 
@@ -195,10 +201,10 @@ def _is_further_header(header: bytes) -> bool:
 def _decompress_snappy_block(block: memoryview, limit_bytes: int) -> bytes:
     if _snappy_length(block) > limit_bytes:
         raise _too_large(limit_bytes)
-    return bytes(cramjam.snappy.decompress_raw(block))
+    return bytes(_cramjam().snappy.decompress_raw(block))
 
 
 def _snappy_length(block: memoryview) -> int:
     """The size that a block declares; the library refuses a block whose real size differs."""
-    length: int = cramjam.snappy.decompress_raw_len(block)
+    length: int = _cramjam().snappy.decompress_raw_len(block)
     return length
