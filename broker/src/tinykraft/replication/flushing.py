@@ -17,9 +17,6 @@ from tinykraft.replication.partition import NEVER, Partition
 RETRY_MS = 100
 # A flush.ms timer is never set further ahead than this, because the event loop cannot schedule centuries ahead.
 TIMER_MAX_MS = 24 * 60 * 60_000
-# A new replica must be fsynced before it joins the ISR. It starts an fsync whenever it has copied this much, so that the disk
-# writes while the network copies, and little is left for the end.
-MOVE_FLUSH_BYTES = 16 << 20
 
 
 class Flusher:
@@ -34,8 +31,6 @@ class Flusher:
 
     def check(self, partition: Partition) -> None:
         """Start an fsync, or set a timer for one, if the settings require it. Call this after an append or a config change."""
-        if partition.unflushed_move_bytes >= MOVE_FLUSH_BYTES:
-            self._flush_soon(partition)
         if partition.is_flush_due:  # Because of flush.messages or a reassignment.
             # `group_commit` holds back the appends from `held_from` on, and calls this again when it releases them.
             if partition.held_from > partition.log.persisted_end_offset:
@@ -60,7 +55,6 @@ class Flusher:
     def _flush(self, partition: Partition, ended: Callable[[], None]) -> None:
         """Fsync the partition, retrying after errors. `ended` is called when it has succeeded or the log is closed."""
         durability = partition.log.durability
-        partition.unflushed_move_bytes = 0
 
         def finished(error: OSError | None) -> None:
             if durability.closed:

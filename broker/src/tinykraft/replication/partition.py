@@ -99,8 +99,6 @@ class Partition:
         self.continues_older_copy = False
         # For a follower: whether it is outside the ISR during a reassignment, which may complete as soon as it joins.
         self._may_complete_move = False
-        # How much such a follower has copied since `flushing` last began an fsync.
-        self.unflushed_move_bytes = 0
         # Whether the topic lists this replica in leader.replication.throttled.replicas, and in its follower counterpart.
         self.is_leader_throttled = self.is_follower_throttled = False
         self._node_id = node_id
@@ -403,8 +401,6 @@ class Partition:
             if self.log.log_start_offset == self.log.log_end_offset:
                 self._make_room_for_first_batch(records)
             self.log.append_as_follower(records)
-            if self._may_complete_move:
-                self.unflushed_move_bytes += len(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
         if not self.lag:
             self.continues_older_copy = False
