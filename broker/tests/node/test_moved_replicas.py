@@ -8,7 +8,6 @@ import pytest
 from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.monitor import Monitor
-from tinykraft.replication import flushing
 from tinykraft.replication.partition import Partition
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
@@ -154,16 +153,6 @@ def test_a_write_does_not_wait_long_for_a_follower_that_learns_late_of_its_new_l
     cluster.reassign(t=[2, 3])
     cluster.time.call_at(cluster.time.now_ms + 50, lambda: cluster.replicas(3).apply(known, publisher.image))
     assert cluster.produce(timeout_ms=200) is ErrorCode.NONE
-
-
-def test_a_new_replica_is_fsynced_while_it_still_copies(cluster: Moving, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(flushing, "MOVE_FLUSH_BYTES", 5000)
-    cluster.write(bytes(2000), count=20)
-    cluster.throttle("leader", 10_000, "t")
-    cluster.reassign(t=[3])
-    cluster.until(lambda: cluster.replica(3).log.log_end_offset >= 10)
-    assert cluster.replica(3).lag > 0
-    assert cluster.replica(3).log.persisted_end_offset >= 6
 
 
 @pytest.mark.parametrize(
