@@ -77,9 +77,19 @@ def without_columns(tree: ast.Module) -> ast.Module:
     return tree
 
 
-def compiled(name: str, source: bytes) -> bytes:
+def without_lines(tree: ast.Module) -> ast.Module:
+    """Put all code on line 1, which shrinks the line tables. The page shows no line of the standard library."""
+    for node in ast.walk(tree):
+        if hasattr(node, "lineno"):
+            vars(node).update(lineno=1, end_lineno=1)
+    return tree
+
+
+def compiled(name: str, source: bytes, *, keeps_lines: bool = True) -> bytes:
     """Compile a module to a .pyc. It has an unchecked hash instead of a timestamp, so that builds are reproducible."""
     tree = without_columns(WithoutHints().visit(ast.parse(source, name)))
+    if not keeps_lines:
+        tree = without_lines(tree)
     code = compile(tree, name, "exec", dont_inherit=True, optimize=2)
     return bytes(_code_to_hash_pyc(code, b"\0" * 8, False))
 
@@ -90,7 +100,8 @@ def pack(path: str, is_wanted: Callable[[str], bool] = lambda name: True) -> byt
     with zipfile.ZipFile(path) as sources, zipfile.ZipFile(packed, "w", zipfile.ZIP_STORED) as archive:
         for name in sorted(sources.namelist()):
             if name.endswith(".py") and is_wanted(name):
-                archive.writestr(zipfile.ZipInfo(f"{name}c", (2020, 1, 1, 0, 0, 0)), compiled(name, sources.read(name)))
+                bytecode = compiled(name, sources.read(name), keeps_lines=path != LIBRARY)
+                archive.writestr(zipfile.ZipInfo(f"{name}c", (2020, 1, 1, 0, 0, 0)), bytecode)
     return packed.getvalue()
 
 
