@@ -14,7 +14,7 @@ from urllib.parse import quote
 from board_cli.deployment import apache_kafka, first_location, uploads_record
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.membership import Membership, stored
-from board_cli.deployment.preloaded import BROKER_MODULES
+from board_cli.deployment.preloaded import BROKER_MODULES, WEB_MODULES
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, DIRECTORY, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.hints import data_option
 from board_cli.installation import PROGRAM, tinykraft, valkey_server
@@ -326,7 +326,8 @@ class Layout:
         """Describe a process that runs the service's manage.py. With a port, it is ready when /readyz responds there."""
         directory, env = self.service_directory(service), self.service_env(service)
         url = f"http://{HOST}:{port}/readyz" if port else None
-        shares = ("--settings", f"{service.package}.settings")
+        own_modules = WEB_MODULES if service.keys else ()
+        shares = ("--settings", f"{service.package}.settings", *own_modules)
         # A service's HTTP server has the service's name. It needs no Kafka client, unless it serves the console.
         is_client = name != service.name or service.keys
         if port and env.get("BOARD_METRICS") != "off":

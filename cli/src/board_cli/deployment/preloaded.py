@@ -55,6 +55,8 @@ MODULES = (
     *("board_events.catalog", "board_events.fields", "board_rules.excerpts", "board_rules.masks", "board_rules.mentions"),
     *("board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
 )
+# For web's own fork server, which has set up Django and ends after startup. Web's server and worker both need these.
+WEB_MODULES = ("board_web.accounts.admission", "board_web.importing.claims", "board_web.mail.approval_mail")
 # For the brokers' fork server. A broker imports a handler at its first request, and each of the board's brokers needs these.
 _HANDLERS = (
     *("api_versions", "consumer_group_heartbeat", "describe_cluster", "describe_configs", "describe_topic_partitions", "fetch"),
