@@ -200,6 +200,9 @@ class Checks:
 
     def _check_list(self, route: str, visit: Visit, whole: str, where: str) -> None:
         post_list, reader = routes.LISTS[route], visit.reader
+        # A page that ends with a blocked person's post leaves it out, but continues after it. So its id may be the cursor.
+        for post in visit.listed(*self.club.posts):
+            whole = re.sub(rf'"next_cursor": ?"{post.id}"', "", whole)
         ids, allowed = self.post_ids.intersection(re.findall(r"\d{10,}", whole)), post_list.allowed(visit)
         if route == "web /u/{name}" and reader is visit.text.writer:
             # No list leads to a hidden post, so its writer's own page does.
