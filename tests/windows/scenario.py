@@ -52,8 +52,9 @@ def test_the_data_of_linux_opens_and_survives_a_kill():
 def test_retention_and_compaction_remove_files_that_a_scanner_holds_for_a_moment(kafka_broker, kafka_topic):
     expiring = kafka_topic(retention_ms=1000, segment_ms=1)
     compacted = kafka_topic(cleanup_policy="compact", segment_ms=1, min_cleanable_dirty_ratio=0)
+    segment = kafka_broker.data / f"{expiring}-0" / "00000000000000000000.log"
+    wait_until(segment.exists, "the first segment to be created")
     produce(kafka_broker, expiring, b"old")
-    (segment,) = (kafka_broker.data / f"{expiring}-0").glob("*.log")
     with contextlib.suppress(FileNotFoundError):  # On a slow machine it has expired already.
         threading.Timer(1.5, segment.open("rb").close).start()
     for value in (b"1", b"2", b"3"):
