@@ -82,8 +82,6 @@ def test_lz4_data_is_exchanged_with_another_library(sample: str) -> None:
     assert decompress(LZ4, lz4.frame.compress(data, block_linked=True, content_checksum=True, store_size=False)) == data
 
 
-@needs_lz4
-@pytest.mark.full
 def test_concatenated_snappy_streams_are_all_decompressed_within_one_limit() -> None:
     header = compress(SNAPPY, b"")
     packed = compress(SNAPPY, b"first ") + header + compress(SNAPPY, b"second")
@@ -95,6 +93,8 @@ def test_concatenated_snappy_streams_are_all_decompressed_within_one_limit() -> 
             decompress(SNAPPY, packed + damaged_header)
 
 
+@needs_lz4
+@pytest.mark.full
 def test_lz4_has_independent_blocks() -> None:
     """Kafka's reader rejects linked blocks."""
     import lz4.frame
