@@ -13,12 +13,14 @@ import contextlib
 import os
 import re
 import secrets
+import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -94,6 +96,8 @@ class Run:
     own_session: bool
     output: Path
     report: Path
+    # The base of its temporary directories. In the default one, pytest would delete the files of other suites before it exits.
+    temporary: Path
     began: float = field(default_factory=time.monotonic)
 
     @property
@@ -140,20 +144,26 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
     progress = Progress(len(waiting))
     with contextlib.ExitStack() as stack:
         variables = environment(plan.seed)
+        # Deleting a suite's files can take a minute, for which the next suite need not wait.
+        cleaner = stack.enter_context(ThreadPoolExecutor(max_workers=1))
         if plan.tier != QUICK:  # The quick tier starts only one board. See tests/support/migrated_databases.py.
             variables["BOARD_TEST_DATABASES"] = stack.enter_context(tempfile.TemporaryDirectory(prefix="board-databases-"))
         while waiting or running:
             while waiting and may_begin(waiting[0], [run.suite for run in running], plan):
                 running.append(begin(waiting.pop(0), plan, directory, variables))
-                stack.callback(end, running[-1])
+                stack.callback(abandon, running[-1], running)
             for run in [run for run in running if has_ended(run, plan)]:
-                running.remove(run)
                 outcomes.append(outcome_of(run, plan))
+                running.remove(run)
                 on_end(run.suite, outcomes[-1])
                 if outcomes[-1].failures and not plan.live:
                     progress.say(f"\n== {run.suite.name} ==\n{run.output.read_text('utf-8', 'replace')}")
                 if not outcomes[-1].is_empty:
                     progress.say(reports.line(run.suite, outcomes[-1]))
+                if outcomes[-1].failures and any(run.temporary.glob("*")):
+                    progress.say(f"the files of {run.suite.name} stay in {run.temporary} until you delete them")
+                else:
+                    cleaner.submit(shutil.rmtree, run.temporary, ignore_errors=True)
             if not plan.live:
                 progress.show(len(outcomes), running)
             time.sleep(POLL_SECONDS)
@@ -189,6 +199,8 @@ def begin(suite: Suite, plan: Plan, directory: Path, variables: dict[str, str]) 
     # A separate session lets us kill its children too. At a terminal it stays in ours, for Ctrl-C and debuggers.
     own_session = not (plan.live and sys.stdin.isatty())
     command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
+    temporary = Path(tempfile.mkdtemp(prefix="board-suite-"))
+    command.append(f"--basetemp={temporary}")
     if suite.parallel and plan.tier != QUICK and not plan.pytest_options:
         command += ["--numprocesses=logical", "--dist=worksteal"]
     if plan.in_background(suite):
@@ -205,7 +217,7 @@ def begin(suite: Suite, plan: Plan, directory: Path, variables: dict[str, str]) 
         )
     if plan.in_background(suite):
         lower_priority(process.pid)
-    return Run(suite, process, own_session, output, report)
+    return Run(suite, process, own_session, output, report, temporary)
 
 
 def lower_priority(leader: int) -> None:
@@ -224,6 +236,13 @@ def end(run: Run) -> None:
                 os.killpg(run.process.pid, number) if run.own_session else run.process.send_signal(number)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 run.process.wait(END_SECONDS)
+
+
+def abandon(run: Run, running: list[Run]) -> None:
+    """If the runner is interrupted while this suite runs, stop the suite and delete its temporary files."""
+    if run in running:
+        end(run)
+        shutil.rmtree(run.temporary, ignore_errors=True)
 
 
 def outcome_of(run: Run, plan: Plan) -> reports.Outcome:

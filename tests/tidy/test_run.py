@@ -247,6 +247,19 @@ def test_meets():
     assert all("1 passed in" in (runner.ROOT / f"dist/tests/{name}.log").read_text() for name in ("good", "mixed"))
 
 
+@pytest.mark.full
+def test_only_the_temporary_files_of_a_failed_suite_are_kept(runner, tmp_path_factory, monkeypatch, capsys):
+    temporary = tmp_path_factory.mktemp("temporary")
+    monkeypatch.setattr(runner.tempfile, "tempdir", str(temporary))
+    source = "def test_file(tmp_path):\n    (tmp_path / '{name}.log').touch()\n    assert {passes}\n"
+    (runner.ROOT / "good/test_good.py").write_text(source.format(name="good", passes=True))
+    (runner.ROOT / "mixed/test_mixed.py").write_text(source.format(name="mixed", passes=False))
+    assert runner.main(["good", "mixed"]) == 1
+    (kept,) = temporary.iterdir()
+    assert {file.name for file in kept.rglob("*.log")} == {"mixed.log"}
+    assert f"the files of mixed stay in {kept} " in capsys.readouterr().out
+
+
 def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.ModuleType) -> None:
     waits, computes = Suite("waits", "", ""), Suite("computes", "", "", cpu_bound=True)
     plan = runner.parse([])
