@@ -5,6 +5,7 @@ commit, so later edits cannot reach them. No earlier result is read: after a fix
 """
 
 import os
+import secrets
 import shlex
 import shutil
 import signal
@@ -74,6 +75,7 @@ def passes(root: Path, commit: str) -> bool:
             _report(logs, f"{part.name:16} {_minutes_since(part_began):5.1f} min  {verdict}")
             if verdict != PASSED:
                 failed.append(part.name)
+            _keep_reports(clone, logs / part.name)
     result = f"FAILED ({', '.join(failed)})" if failed else PASSED
     _report(logs, f"the gate {result} on {commit} in {_minutes_since(began):.0f} minutes")
     return not failed
@@ -98,11 +100,13 @@ def _run(part: Part, clone: Path, environment: dict[str, str], log: Path, deadli
     seconds_left = deadline - time.monotonic()
     if seconds_left <= 0:
         return f"FAILED: not run within the gate's {LIMIT_MINUTES} minutes"
+    # A soak would draw its seed itself. It is drawn here, so that a failure can name it. The full tier keeps its fixed seeds.
+    seed = 1 + secrets.randbelow(10**9) if part.suite else 0
     with log.open("wb") as output:
         process = subprocess.Popen(
             part.command,
             cwd=clone,
-            env=environment,
+            env=environment | {"BOARD_SEED": str(seed)},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
@@ -115,10 +119,17 @@ def _run(part: Part, clone: Path, environment: dict[str, str], log: Path, deadli
     finally:
         _stop(process)
     if status != 0:
-        return f"FAILED: {shlex.join(part.command)}"
+        return f"FAILED: BOARD_SEED={seed} {shlex.join(part.command)}"
     if changed := _git(clone, "diff", "--name-only", "HEAD").splitlines():
         return f"FAILED: the clone differs from the commit in {', '.join(changed)}"
     return PASSED
+
+
+def _keep_reports(clone: Path, destination: Path) -> None:
+    """Move the output and the test times of a part's suites out of the clone, which is deleted afterwards."""
+    reports = clone / "dist" / "tests"
+    if reports.is_dir():
+        shutil.move(reports, destination)
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:

@@ -236,6 +236,15 @@ def test_after_a_failed_part_the_gate_goes_on_and_the_next_run_is_whole(released
         assert "the gate FAILED (separate-hosts)" in release.read("dist/gate/summary.txt")
 
 
+def test_a_failed_part_names_its_seed_and_keeps_its_reports(released, monkeypatch):
+    monkeypatch.setenv("PART", 'mkdir -p dist/tests; printf %s "$BOARD_SEED" >dist/tests/seed; [ "$2" != hosts ]')
+    assert release.main(["--gate"]) == 1
+    seed = int(release.read("dist/gate/separate-hosts/seed"))
+    assert seed > 0
+    assert f"FAILED: BOARD_SEED={seed} .ci/run --soak hosts -k " in release.read("dist/gate/summary.txt")
+    assert release.read("dist/gate/full-tier/seed") == "0"
+
+
 @pytest.mark.parametrize(
     ("part", "minutes", "message"),
     [("sleep 600", 0.01, "FAILED: not run"), ("echo edited >code", 120, "differs from the commit in code")],
