@@ -92,6 +92,10 @@ def test_the_examples_work_as_they_stand(document: Any, board: EmbeddedBoard) ->
             if request is not None:
                 response = requests.request(**request, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
                 assert response.ok, f"{request}: {response.text}"
+                if operation["operationId"] == "comments_create":
+                    # At some hours the example names the sample's longest thread, whose comments another test counts.
+                    comment_url = f"{request['url']}/{response.json()['id']}"
+                    requests.delete(comment_url, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS).raise_for_status()
             elif operation["tags"] in (["Posts"], ["Comments"], ["Lists and search"]):
                 left_out.add(operation["operationId"])
     # These take the id of something that the caller has written.
