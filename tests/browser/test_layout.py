@@ -18,7 +18,7 @@ TOLERANCE_PX = 4
 ELEMENTS_MAX = 1600
 COMMENTS, COMMENTS_A_PAGE = 500, 100
 CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # The sample post with 500 comments.
-LISTED_PAGES = range(1, 6)
+LISTED_PAGES = range(1, 11)  # Its place among the board's hundred sample posts depends on the time of seeding.
 # A slow phone parses a page in several parts, and could show each.
 CPU_SLOWDOWN = 6
 
