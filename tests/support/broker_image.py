@@ -32,6 +32,8 @@ class LocalKafkaContainer(KafkaContainer):
         testcontainers_config.tc_host_override = LOOPBACK
         testcontainers_config.connection_mode_override = ConnectionMode.docker_host
         super().__init__(IMAGE)
+        # Inside a container, the library would choose that container's network. The host's network cannot publish ports.
+        self.with_kwargs(network="bridge")
         self.ports = {str(self.port): (LOOPBACK, None)}
 
     def create_file(self, content: bytes, path: str) -> None:
