@@ -10,7 +10,7 @@ services:
   web-keys:
     extends: { file: roles.yml, service: pages-keys }
     image: board${BOARD_NUMBER:-}/web
-    build: { context: ../.., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.1.0"] }
     environment:
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
@@ -67,7 +67,7 @@ services:
   article-migrate:
     extends: { file: roles.yml, service: migrate }
     image: board${BOARD_NUMBER:-}/article
-    build: { context: ../.., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.1.0"] }
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
       PGPASSFILE: /passwords/article/pgpass
@@ -104,7 +104,7 @@ services:
   comment-migrate:
     extends: { file: roles.yml, service: migrate }
     image: board${BOARD_NUMBER:-}/comment
-    build: { context: ../.., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.1.0"] }
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
       PGPASSFILE: /passwords/comment/pgpass
@@ -141,7 +141,7 @@ services:
   popular:
     extends: { file: roles.yml, service: server }
     image: board${BOARD_NUMBER:-}/popular
-    build: { context: ../.., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.1.0"] }
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     volumes:
       - public-keys:/keys/public:ro
@@ -170,7 +170,7 @@ services:
   read-view:
     extends: { file: roles.yml, service: server }
     image: board${BOARD_NUMBER:-}/read-view
-    build: { context: ../.., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.1.0"] }
     volumes:
       - public-keys:/keys/public:ro
       - read-view-client:/secrets:ro
@@ -195,7 +195,7 @@ services:
   search-migrate:
     extends: { file: roles.yml, service: migrate }
     image: board${BOARD_NUMBER:-}/search
-    build: { context: ../.., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.1.0"] }
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -232,7 +232,7 @@ services:
   notification-migrate:
     extends: { file: roles.yml, service: migrate }
     image: board${BOARD_NUMBER:-}/notification
-    build: { context: ../.., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.0.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.1.0"] }
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
