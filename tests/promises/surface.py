@@ -39,7 +39,7 @@ RELEASES = (
     "76574597",
     "v0.20.0",
     "ac382efe",
-    "v1.1.0",
+    "f20dd711",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
