@@ -4,8 +4,11 @@ from typing import Any
 
 from django.apps import AppConfig
 from django.conf import settings
+from django.core.signals import request_started
 from django.db import connections
 from django.db.models.signals import pre_migrate
+
+from servicekit.rest.startup import start_before_request
 
 
 class ServicekitConfig(AppConfig):
@@ -13,6 +16,7 @@ class ServicekitConfig(AppConfig):
 
     def ready(self) -> None:
         pre_migrate.connect(_lift_statement_timeout, dispatch_uid="servicekit")
+        request_started.connect(start_before_request, dispatch_uid="servicekit")
 
 
 def _lift_statement_timeout(using: str, **_: Any) -> None:

@@ -48,7 +48,7 @@ TIME_ZONE = "UTC"
 APPEND_SLASH = False
 # How long an HTTP server goes on serving its open keep-alive connections after SIGTERM.
 DRAIN_SECONDS = environment.whole_number("BOARD_DRAIN_SECONDS", 0, smallest=0, largest=300)
-SERVER_HOOKS: list[str] = []  # The dotted names of functions that `manage.py web` calls once, before it serves.
+SERVER_HOOKS: list[str] = []  # The dotted names of functions that a server calls once, before its first request.
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 

@@ -3,9 +3,10 @@
 import sys
 
 import pytest
+from django.http import HttpResponse
 from django.test import RequestFactory, override_settings
 from django.views.debug import ExceptionReporter
-from servicekit.rest.debug_pages import SecretsFilter
+from servicekit.rest.debug_pages import DebugPagesMiddleware, SecretsFilter
 from servicekit.runtime import debug_mode
 
 HIDDEN = "hunter2"
@@ -42,6 +43,22 @@ def test_only_a_container_with_a_local_port_may_listen_on_all_addresses(monkeypa
         debug_mode.check_server("0.0.0.0")
     monkeypatch.setenv("BOARD_COMPOSE_ADDRESS", "[::1]")
     debug_mode.check_server("0.0.0.0")
+
+
+@pytest.mark.parametrize(
+    ("client", "published", "status"),
+    [
+        ("127.0.0.1", "", 200),
+        ("::ffff:127.0.0.1", "", 200),
+        ("192.0.2.7", "", 403),
+        ("", "", 403),
+        ("172.18.0.1", "127.0.0.1", 200),
+    ],
+)
+def test_other_machines_are_refused_whichever_server_listens(monkeypatch, client, published, status) -> None:
+    monkeypatch.setenv("BOARD_COMPOSE_ADDRESS", published)
+    middleware = DebugPagesMiddleware(lambda request: HttpResponse())
+    assert middleware(RequestFactory().get("/", REMOTE_ADDR=client)).status_code == status
 
 
 def test_only_this_machine_and_the_containers_are_allowed_hosts(monkeypatch: pytest.MonkeyPatch) -> None:

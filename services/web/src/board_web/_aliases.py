@@ -6,6 +6,7 @@ Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.template
 """
 
 ALIASES = {
+    "board_web.server.process:LOADERS": "board_web.server.startup:LOADERS",
     "board_web.mail.reset_mail:PERMANENT": "board_web.mail.mailer:PERMANENT",
     "board_web.console.contents:Json": "board_web.clients.board:Json",
     "board_web.console.contents:Texts": "board_web.clients.board:Json",

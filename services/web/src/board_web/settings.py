@@ -27,6 +27,13 @@ from board_web.uploads import locations
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
+SERVER_HOOKS = [
+    "board_web.accounts.keys.require",
+    "board_web.server.startup.follow_site",
+    "board_web.server.startup.refuse_debug_mode_for_club",
+    "board_rules.reading.lease.follow",  # Keeps the cached policy of who may read which board current.
+    "board_web.server.startup.start_threads",
+]
 # The server app comes first, so that its ASGI command `web` overrides servicekit's.
 INSTALLED_APPS = [
     "board_web.server",

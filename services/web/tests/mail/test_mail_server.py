@@ -28,8 +28,7 @@ from board_web.accounts.models import User
 from board_web.mail import mailer, server_form, smtp, smtp_replies, subscriptions
 from board_web.mail.mail_collector import make_mail_collector
 from board_web.personal.models import MailServer as StoredServer
-from board_web.server import process
-from board_web.site.current import current
+from board_web.server import startup
 from board_web.staff import system
 from django.db import connection
 from django.template import Context, Template
@@ -112,7 +111,7 @@ def test_web_process_loads_the_saved_server_at_start(chair, monkeypatch):
     monkeypatch.setattr(smtp, "_has_stored", False)
     monkeypatch.setattr("board_web.site.current.threading.Timer.start", lambda timer: None)
     # The web process calls this at its start. The patch keeps it from scheduling the next reload.
-    current.follow(*process.LOADERS)
+    startup.follow_site()
     assert smtp.is_configured()
 
 

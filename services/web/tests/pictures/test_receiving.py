@@ -17,7 +17,7 @@ from board_web.pictures.slots import FairQueue, Slots
 from board_web.request_threads import RequestThreads
 from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections
-from django.test.client import BOUNDARY, MULTIPART_CONTENT, encode_multipart
+from django.test.client import BOUNDARY, MULTIPART_CONTENT, ClientHandler, encode_multipart
 from page_visitor import Visitor
 from photos import photo
 
@@ -46,7 +46,7 @@ class Exchange:
         scope = {"method": "POST", "scheme": "http", "http_version": "1.1", "path": path, "raw_path": path.encode()}
         connection_scope = {"query_string": b"", "server": ("testserver", 80), "client": ("127.0.0.1", 1)}
         raw_headers = [(name.encode(), value.encode()) for name, value in headers.items()]
-        threads = Threads(WSGIHandler())
+        threads = Threads(HandlerWithoutStartup())
         application = receiving.Uploads(threads)
         application._slots = Slots(total=slot_count, each=1)
         with asyncio.Runner() as runner:
@@ -59,6 +59,10 @@ class Exchange:
         self.status = message.get("status", self.status)
         if message.get("body"):
             self.text, self.unsent = self.text + message["body"].decode(), len(self.chunks)
+
+
+class HandlerWithoutStartup(WSGIHandler, ClientHandler):
+    """As the handler of a test client, it does not start the server's background threads, which would outlive the test."""
 
 
 class Threads(RequestThreads):

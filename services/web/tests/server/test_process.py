@@ -75,12 +75,7 @@ def test_body_size_is_limited_and_slow_bodies_block_nobody(web: ServiceProcess) 
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_port_in_use_gives_a_clear_error(web: ServiceProcess, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Stub the `follow` functions: they start threads that never end, and would use the database during later tests.
-    command = "board_web.server.management.commands.web"
-    beside_pages = "board_web.notifications.blocks.follow", "board_web.pages.unread.follow"
-    for name in (f"{command}.visits.follow", f"{command}.revocations.known.follow", *beside_pages):
-        monkeypatch.setattr(name, lambda: None)
+def test_port_in_use_gives_a_clear_error(web: ServiceProcess) -> None:
     with web, pytest.raises(Exception, match="cannot listen on"):
         call_command("web", "--port", str(web.port))
 

@@ -7,10 +7,11 @@ from types import FrameType
 from typing import Any
 
 from django.core.exceptions import DisallowedHost
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBadRequest
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBadRequest, HttpResponseForbidden
 from django.views.debug import SafeExceptionReporterFilter
 
 from servicekit.rest import problems
+from servicekit.runtime import debug_mode
 
 _LOGIN_IN_URL = re.compile(r"(?<=://)\S*@")
 _SECRET_VARIABLE = re.compile("password|secret|token|private_key|authorization|credentials", re.IGNORECASE)
@@ -27,6 +28,8 @@ class DebugPagesMiddleware:
             request.get_host()
         except DisallowedHost:
             return HttpResponseBadRequest("In debug mode, open the board at localhost or 127.0.0.1.\n", content_type="text/plain")
+        if not debug_mode.is_local_client(request.META.get("REMOTE_ADDR", "")):
+            return HttpResponseForbidden("In debug mode, only this machine may use the board.\n", content_type="text/plain")
         response = self._get_response(request)
         is_missing_page = response.status_code == HTTPStatus.NOT_FOUND and "text/html" in response.get("Content-Type", "")
         if is_missing_page and request.path.startswith("/v1/") and not problems.wants_debug_page(request):

@@ -109,3 +109,8 @@ class Revocations:
 
 
 known = Revocations()  # the one instance that the whole process shares
+
+
+def follow() -> None:
+    """Load the list, and keep it current in a thread. `startup` calls this once in each process of a server."""
+    known.follow()

@@ -51,6 +51,12 @@ def check_server(host: str) -> None:
     import_module(settings.ROOT_URLCONF)
 
 
+def is_local_client(address: str) -> bool:
+    """Return whether a request from this address comes from this machine. Another server than ours may listen on any address."""
+    # Under Compose, requests come from the containers' network, and `objection` has checked the published address.
+    return bool(os.environ.get(_PUBLISHED_VARIABLE)) or _is_loopback(address.removeprefix("::ffff:"))
+
+
 def refuse(reason: str) -> NoReturn:
     advice = "Start it without debug mode (--reload), or develop on another board"
     environment.refuse(VARIABLE, "on", f"{reason}, and debug pages show code and private data. {advice}")

@@ -18,25 +18,21 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
-from servicekit.rest import headers
+from servicekit.rest import headers, startup
 from servicekit.rest.server import DRAIN_POLL_SECONDS
 from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import bound
 
-from board_web.accounts import admission
 from board_web.gateway.forwarding import Gateway
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
 from board_web.live.presence import Presence
 from board_web.live.stream import Streams
-from board_web.mail import smtp
 from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
 from board_web.server.cors import CrossOrigin
 from board_web.server.debug_guard import RefuseProxies
 from board_web.server.protocol import BoundedHeadProtocol
-from board_web.site.current import current
-from board_web.site.mode import is_club
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
@@ -44,7 +40,6 @@ CONNECTIONS_MAX = 800
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
 # Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
 PAGE_THREADS = 8
-LOADERS = (smtp.load, admission.mode)  # They fill the caches of the mail server and of who may sign up.
 BACKLOG = 512
 GONE_MS = 60_000  # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 STOP_TIMEOUT_SECONDS = 6
@@ -115,9 +110,7 @@ def serve(host: str, port: int) -> None:
             # DRF's static files are for its browsable API, which is turned off.
             call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
-        current.follow(*LOADERS)  # Loads the site's settings, and reloads them periodically.
-        if settings.DEBUG and is_club():  # The choice of staff is in the database, where the settings cannot see it.
-            debug_mode.refuse(debug_mode.CLUB_OBJECTION)
+        startup.start()  # Loads the revoked tokens, and calls the SERVER_HOOKS.
         pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         # Each layer passes on what is not its own.

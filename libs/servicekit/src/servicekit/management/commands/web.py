@@ -2,13 +2,11 @@
 
 from typing import Any
 
-from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from django.utils.module_loading import import_string
 
 from servicekit.db.pooled import use_pools
-from servicekit.rest import revocations
+from servicekit.rest import startup
 from servicekit.rest.identity import public_key
 from servicekit.rest.server import serve_web
 from servicekit.runtime import kafka_config, valkey_requirements
@@ -30,9 +28,7 @@ class Command(BaseCommand):
         public_key()  # Fail at startup if the key that verifies tokens is missing.
         if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
             raise CommandError("\n".join(faults))
-        revocations.known.follow()  # Load the list of revoked tokens, and keep it current in a thread.
-        for name in getattr(settings, "SERVER_HOOKS", ()):  # Dotted names of functions to call at startup.
-            import_string(name)()
+        startup.start()  # Loads the revoked tokens, and calls the SERVER_HOOKS.
         try:
             kafka_config.client_file()  # Fail at startup, and not at the first event, if this file is invalid.
             with observed("server"):  # Serves metrics and sets up tracing.

@@ -1,0 +1,33 @@
+"""What each process of web starts before its first request. The setting SERVER_HOOKS lists these functions in their order."""
+
+from django.apps import apps
+from django.conf import settings
+from django.utils.module_loading import import_string
+from servicekit.runtime import debug_mode
+
+from board_web.accounts import admission
+from board_web.mail import smtp
+from board_web.site.current import current
+from board_web.site.mode import is_club
+from board_web.visits.recording import visits
+
+LOADERS = (smtp.load, admission.mode)  # They fill the caches of the mail server and of who may sign up.
+
+
+def follow_site() -> None:
+    """Load the site's settings, and reload them periodically. Among them is whether members may see the Kafka console."""
+    current.follow(*LOADERS)
+
+
+def refuse_debug_mode_for_club() -> None:
+    """Exit if staff have made this a club's board. That choice is in the database, where the settings cannot see it."""
+    if settings.DEBUG and is_club():
+        debug_mode.refuse(debug_mode.CLUB_OBJECTION)
+
+
+def start_threads() -> None:
+    """Start the thread that stores visits, and those of the functions that an AppConfig lists in `beside_pages`."""
+    visits.follow()
+    for app in apps.get_app_configs():
+        for path in getattr(app, "beside_pages", ()):
+            import_string(path)()

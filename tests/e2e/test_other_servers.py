@@ -1,0 +1,110 @@
+"""A service is as safe under another server as under `manage.py web`. Each test runs one beside a board, with its environment."""
+
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+import requests
+from board_cli.services import SERVICES
+from running_board import ANSWER_TIMEOUT_SECONDS, embedded_board
+from tinykraft.testing.ports import free_ports
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # The first test also starts the board.
+POST = {"board_id": "1", "title": "Hello", "content": "A first post"}
+# With --preload, the application is imported before the workers are forked.
+GUNICORN = "gunicorn --preload --no-control-socket --bind {address}"
+PLAIN_WSGI = f"{GUNICORN} django.core.wsgi:get_wsgi_application()"
+SERVERS = {
+    "plain WSGI": PLAIN_WSGI,
+    "plain ASGI": "uvicorn --factory django.core.asgi:get_asgi_application --port {port}",
+    "runserver": "manage.py runserver --noreload {address}",
+}
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory):
+    with embedded_board(tmp_path_factory.mktemp("board"), brokers=1) as started:
+        yield started
+
+
+@contextmanager
+def serving(board, name, command, **variables):
+    """Run a server in the service's directory, and yield its URL once it responds."""
+    service, (port,) = SERVICES[name], free_ports(1)
+    words = command.format(address=f"127.0.0.1:{port}", port=port).split()
+    program = [sys.executable, *words] if words[0] == "manage.py" else [sys.executable, "-m", *words]
+    environment = board.layout.service_env(service) | {"DJANGO_SETTINGS_MODULE": f"{service.package}.settings", **variables}
+    url = f"http://127.0.0.1:{port}"
+
+    def responds():
+        assert server.poll() is None
+        try:
+            return get(f"{url}/livez").ok
+        except requests.ConnectionError:
+            return False
+
+    with subprocess.Popen(program, cwd=service.directory, env=environment) as server:
+        try:
+            wait_until(responds, command)
+            yield url
+        finally:
+            server.terminate()
+
+
+def get(url, **options):
+    return requests.get(url, timeout=ANSWER_TIMEOUT_SECONDS, allow_redirects=False, **options)
+
+
+def bearer(token):
+    return {"Authorization": f"Bearer {token}"}
+
+
+def post_with(token, url):
+    return requests.post(f"{url}/v1/articles", json=POST, headers=bearer(token), timeout=ANSWER_TIMEOUT_SECONDS)
+
+
+def revoked_token(board, name):
+    """Return a new member's token, once the board's own server refuses it."""
+    token = board.must("token", name).strip()
+    board.must("suspend", name, "--reason=spam")
+    wait_until(lambda: post_with(token, board.urls["article"]).status_code == 401, "the revocation")
+    return token
+
+
+@pytest.mark.parametrize("server", SERVERS)
+def test_revoked_token_is_refused(board, server):
+    number = list(SERVERS).index(server)
+    revoked_before = revoked_token(board, f"before{number}")
+    valid = board.must("token", f"after{number}").strip()
+    with serving(board, "article", SERVERS[server]) as url:
+        assert post_with(revoked_before, url).json()["code"] == "token_revoked"
+        assert post_with(valid, url).status_code == 201
+        board.must("suspend", f"after{number}", "--reason=spam")
+        wait_until(lambda: post_with(valid, url).status_code == 401, "the later revocation")
+
+
+def test_board_that_becomes_private_is_closed_to_guests_and_to_revoked_tokens(board):
+    board_id, revoked = board.new_board(), revoked_token(board, "former")
+    article_id = board.post(board_id=board_id)["id"]
+    with serving(board, "read-view", PLAIN_WSGI) as url:
+        address = f"{url}/v1/articles/{article_id}"
+        assert get(address).status_code == 200
+        board.ask(
+            "article", "PATCH", f"boards/{board_id}", {"reading": "members"}, headers=bearer(board.staff_token())
+        ).raise_for_status()
+        wait_until(lambda: get(address).status_code in (401, 404), "the board to close")
+        assert get(address, headers=bearer(revoked)).status_code == 401
+        assert get(address, headers=bearer(board.person(1)[1])).status_code == 200
+
+
+def test_web_knows_that_staff_have_chosen_a_club(board):
+    """That choice is in the database, and a club's console is for staff only."""
+    choose = "from board_web.site.current import current; current.change(mode='{}')"
+    board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("club"))
+    try:
+        with serving(board, "web", PLAIN_WSGI) as url:
+            assert get(f"{url}/v1/site").json()["is_club"] is True
+    finally:
+        board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("learner"))
