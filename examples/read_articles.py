@@ -5,6 +5,7 @@ import os
 import signal
 
 from confluent_kafka import Consumer
+from tinykraft_wire.client.closing import close_consumer
 
 settings = {
     "bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"),
@@ -29,4 +30,5 @@ try:
 except KeyboardInterrupt:
     print("leaving the group")
 finally:
-    consumer.close()  # Commits the offsets, and hands the partitions to the other members at once.
+    # Commits the offsets, and hands the partitions to the other members. `consumer.close()` alone can hang in a rebalance.
+    close_consumer(consumer)

@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing
 
 from confluent_kafka import Consumer, ConsumerGroupState, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from tinykraft_wire.client.closing import close_consumer
 
 from bench.broker.measurements import create_topic, delete_topic
 from bench.harness.brokers import Broker, client_settings
@@ -48,7 +49,7 @@ class Member:
         self.revoked, self.longest_gap_s, self.last_record_s = set(), 0.0, time.monotonic()
 
     def close(self) -> None:
-        self._consumer.close()
+        close_consumer(self._consumer)
 
 
 class Group:

@@ -2,9 +2,9 @@
 
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import closing_consumer
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
@@ -23,7 +23,7 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
     limits = {"queued.max.messages.kbytes": QUEUE_KILOBYTES, "fetch.queue.backoff.ms": 10}
     # Partition EOF events are needed, because transaction markers may follow the last record.
     settings = {"auto.offset.reset": "error", "enable.partition.eof": True, **limits}
-    with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))) as consumer:
+    with closing_consumer(Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))) as consumer:
         consumer.assign([TopicPartition(*key, offsets.start) for key, offsets in left.items()])
         progress_at = time.monotonic()
         while left:

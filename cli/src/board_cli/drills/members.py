@@ -19,6 +19,7 @@ from board_lessons.events import Event, Kind, Lane, Role
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import CLASSIC, CONSUMER, Cluster
+from tinykraft_wire.client.closing import close_consumer
 from tinykraft_wire.client.offers import offers_consumer_groups
 
 from board_cli.deployment import kafka_clients
@@ -97,7 +98,7 @@ class Member:
             elif isinstance(value, bytes):
                 self.read_at.append(time.monotonic())
                 self.values.append(value)
-        self._consumer.close()
+        close_consumer(self._consumer)
 
 
 Teams = dict[str, list[Member]]  # Protocol -> the members of its group.

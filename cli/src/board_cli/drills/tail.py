@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 
 from board_cli.deployment import kafka_clients
 
@@ -64,7 +65,7 @@ class Tail:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._consumer.close()
+        close_consumer(self._consumer)
 
     def read(self, seconds: float) -> None:
         self._poll_until(lambda: False, seconds)

@@ -10,10 +10,10 @@ import json
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import closing
 from typing import NamedTuple
 
 from confluent_kafka import Consumer, TopicPartition
+from tinykraft_wire.client.closing import closing_consumer
 from tinykraft_wire.client.partitioner import murmur2
 
 from board_cli.clients.records import Ranges, records
@@ -34,7 +34,7 @@ class Candidate(NamedTuple):
 
 def offsets(bootstrap_servers: str, counts: Mapping[str, int]) -> dict[tuple[str, int], range]:
     """Return the offsets in each partition of topics with these numbers of partitions. Raises KafkaException if that fails."""
-    with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, {}))) as consumer:
+    with closing_consumer(Consumer(kafka_clients.for_consumer(bootstrap_servers, {}))) as consumer:
         partitions = [(topic, number) for topic, count in counts.items() for number in range(count)]
         return {key: range(*consumer.get_watermark_offsets(TopicPartition(*key), TIMEOUT_SECONDS)) for key in partitions}
 

@@ -10,12 +10,13 @@ import json
 import os
 import time
 from collections.abc import Iterable, Mapping
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from tinykraft_wire.client.closing import closing_consumer
 from tinykraft_wire.client.failover import with_failover
 
 from board_cli.deployment import kafka_clients
@@ -78,7 +79,7 @@ def recorded(bootstrap_servers: str) -> int:
 def read(bootstrap_servers: str) -> History:
     """Read the history by the rules of `servicekit.outbox.partition_history.History`. Raises KafkaException if that fails."""
     history = None
-    with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, {"enable.partition.eof": True}))) as consumer:
+    with closing_consumer(Consumer(kafka_clients.for_consumer(bootstrap_servers, {"enable.partition.eof": True}))) as consumer:
         consumer.assign([TopicPartition(HISTORY_TOPIC, 0, OFFSET_BEGINNING)])
         while (message := consumer.poll(TIMEOUT_SECONDS)) is not None:
             if history is None:  # The first message, a record or the EOF event, shows at which offset the topic begins.

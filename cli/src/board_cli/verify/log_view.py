@@ -10,6 +10,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
@@ -185,7 +186,7 @@ def read_log(bootstrap_servers: str, show: Callable[[int], object] = lambda coun
     except KafkaException as error:
         raise CliError(f"the broker at {bootstrap_servers} does not answer: {error.args[0].str()}") from error
     finally:
-        consumer.close()
+        close_consumer(consumer)
     return view
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.store import ProjectionStore
@@ -53,7 +54,7 @@ def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStor
     except (TopicMissing, KafkaException):
         return False
     finally:
-        consumer.close()
+        close_consumer(consumer)
 
     def has_caught_up() -> bool:
         positions = store.positions(list(ranges))

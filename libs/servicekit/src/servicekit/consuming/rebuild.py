@@ -11,13 +11,14 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Container, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from confluent_kafka import KafkaException, Message, TopicPartition
 from django.conf import settings
 from redis.exceptions import LockError
+from tinykraft_wire.client.closing import close_consumer, closing_consumer
 
 from servicekit.consuming import marks
 from servicekit.consuming.batches import apply_batch
@@ -119,7 +120,7 @@ def require_complete(
     lacks = [lack for lack in verdicts if lack]
     # Read the positions before the ends. In a log that has lost nothing, no end can then be below its position.
     positions = live.positions([partition for partition in coverages if partition[0] not in replaced]) if live else {}
-    with closing(reader(bootstrap_servers, "rebuild")) as consumer:
+    with closing_consumer(reader(bootstrap_servers, "rebuild")) as consumer:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
     for (topic, number), position in positions.items():
         if (position or 0) > (end := ranges[topic, number].stop):
@@ -190,7 +191,7 @@ class Filling:
             self._projection.store.mark_ends(ranges)
             return self._result
         finally:
-            consumer.close()
+            close_consumer(consumer)
 
     def _apply_leading(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
         """Apply the leading records in one transaction if the projection can, and return how many those were."""

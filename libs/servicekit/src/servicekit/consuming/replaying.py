@@ -7,6 +7,7 @@ projection keeps each object's version, so an event that was applied before, or 
 import logging
 
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, reader
 from servicekit.consuming.positions import DependencyDown, Step
@@ -73,7 +74,7 @@ def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int)
     except KafkaException as error:
         raise DependencyDown(f"{address} cannot be read: {error}") from error
     finally:
-        consumer.close()
+        close_consumer(consumer)
     problem = message.error() if message is not None else None
     if message is None or (problem is not None and problem.code() not in NOT_THERE):
         raise DependencyDown(f"{address} cannot be read: {problem or 'no answer in time'}")

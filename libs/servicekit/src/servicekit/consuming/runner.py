@@ -26,6 +26,7 @@ from typing import Protocol
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from django.conf import settings
 from tinykraft_wire.client import failover
+from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, StartsOver, TopicChanged, offsets_of
@@ -240,7 +241,7 @@ class GroupConsumer:
                 self._protocol.check_topics(consumer, set(self._subscribed) - {topic for topic, _ in self._next}, stop)
                 self._poll_once(consumer, stop)
         finally:
-            consumer.close()
+            close_consumer(consumer, is_static="group.instance.id" in config)
 
     def _subscribe(self, consumer: Consumer) -> None:
         self._subscribed = self._topics if self._missing is None else self._missing.existing()

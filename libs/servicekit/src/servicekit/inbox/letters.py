@@ -8,10 +8,10 @@ the event again.
 import hashlib
 import time
 from collections.abc import Iterator
-from contextlib import closing
 from dataclasses import dataclass
 
 from confluent_kafka import KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import closing_consumer
 
 from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import dead_letter_topic
@@ -91,7 +91,7 @@ class Letters:
         return {partition: offsets for partition in partitions if (offsets := cluster.offsets(*partition))}
 
     def _read(self, ranges: dict[Partition, range]) -> Iterator[Message]:
-        with closing(reader(self._bootstrap_servers, "dead-letters", tells_end=True)) as consumer:
+        with closing_consumer(reader(self._bootstrap_servers, "dead-letters", tells_end=True)) as consumer:
             for partition, offsets in ranges.items():
                 consumer.assign([TopicPartition(*partition, offsets.start)])
                 position, received_at = offsets.start, time.monotonic()

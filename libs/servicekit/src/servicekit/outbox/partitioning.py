@@ -7,10 +7,10 @@ those counts (periods) in HISTORY_TOPIC. This module reads and caches it, and `p
 import math
 import time
 from collections.abc import Collection
-from contextlib import closing
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, Producer, TopicPartition
 from django.conf import settings
+from tinykraft_wire.client.closing import closing_consumer
 
 from servicekit.envelope import KINDS
 from servicekit.outbox.partition_history import HISTORY_TOPIC, History, Period, partition_of
@@ -39,7 +39,7 @@ def read_history() -> list[Period]:
 
 def _read() -> History:
     history = None
-    with closing(reader(bootstrap_servers(), f"{service_name()}-relay", tells_end=True, is_quiet=True)) as consumer:
+    with closing_consumer(reader(bootstrap_servers(), f"{service_name()}-relay", tells_end=True, is_quiet=True)) as consumer:
         consumer.assign([TopicPartition(HISTORY_TOPIC, 0, OFFSET_BEGINNING)])
         while (message := consumer.poll(TIMEOUT_SECONDS)) is not None:
             if history is None:  # The first message shows whether the oldest records were deleted.

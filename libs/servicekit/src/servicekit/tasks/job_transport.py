@@ -10,6 +10,7 @@ from typing import Any
 
 from confluent_kafka import KafkaException
 from kombu.transport import confluentkafka
+from tinykraft_wire.client.closing import close_consumer
 
 log = logging.getLogger("servicekit.job_transport")
 
@@ -26,6 +27,12 @@ class Channel(confluentkafka.Channel):
             # An unacknowledged record would occupy the worker's only prefetch slot.
             self.qos._not_yet_acked.clear()
             self._get_consumer(queue).commit()  # type: ignore[no-untyped-call]
+
+    def close(self) -> None:
+        while self._kafka_consumers:
+            _queue, consumer = self._kafka_consumers.popitem()
+            close_consumer(consumer)
+        super().close()  # type: ignore[no-untyped-call]
 
 
 class Transport(confluentkafka.Transport):

@@ -5,7 +5,8 @@
 - `login`, `scram`, `access_tokens`, `unsigned_tokens`: the SASL mechanisms, and OAuth tokens
 - `properties`, `jaas`: parsers for Java's properties files and JAAS configurations
 - `retriable`, `partitioner`, `consumer_protocol`, `aborted`: the rules that Kafka's clients follow
-- `offers`, `rights`, `failover`, `process_exit`: checks of features and ACLs, timeouts and a safe exit, for users of librdkafka
+- `offers`, `rights`, `failover`: checks of features and ACLs, and timeouts, for users of librdkafka
+- `closing`, `process_exit`: closing one of its consumers without a deadlock, and exiting without a crash
 
 Choosing a broker and retrying are left to the caller.
 """

@@ -11,6 +11,7 @@ from contextlib import closing, suppress
 from itertools import islice
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, TopicMissing, reader
 from servicekit.consuming.positions import Partition
@@ -58,7 +59,7 @@ class Examiner:
     def close(self) -> None:
         """Close the consumer, whose threads wake every second. A later examination makes a new one if the log has changed."""
         if self._reader is not None:
-            self._reader.close()
+            close_consumer(self._reader)
             self._reader = None
 
     def examine(self, seconds: float | None = None) -> bool:

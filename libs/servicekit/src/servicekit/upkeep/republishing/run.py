@@ -18,6 +18,7 @@ from datetime import datetime
 from confluent_kafka import KafkaException
 from django.db import Error, OperationalError
 from django.db.models import Max, Model
+from tinykraft_wire.client.closing import closing_consumer
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
@@ -155,7 +156,7 @@ class _Run:
 
     def _read_log(self, consumed: bulk.Consumed | None) -> dict[Partition, int]:
         """Summarize the log, and return the offsets at which it begins."""
-        with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
+        with closing_consumer(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
             ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
             # A newly elected leader may report an end offset that is too low, so read at least up to the begin mark.
             ranges = {
