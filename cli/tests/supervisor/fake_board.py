@@ -1,8 +1,9 @@
 """A supervisor over small children, as a process of its own: `python fake_board.py DATA PORT_BASE NAME=BEHAVIOUR…`.
 
 A child listens on a port of its own, notes its process id in DATA/NAME.pids, and behaves: `good`; `dies` always, before it
-listens; `refuses` a setting; `stubborn` ignores SIGTERM; `once` dies once, after it was ready. There are no keys, no
-migrations and no topics. A drill is fake_drill.py.
+listens; `refuses` a setting; `stubborn` ignores SIGTERM; `once` dies once, after it was ready. A `worker` is
+deadlocking_worker.py, which is probed for liveness several times a second. There are no keys, no migrations and no topics.
+A drill is fake_drill.py.
 """
 
 import os
@@ -11,6 +12,7 @@ from pathlib import Path
 
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
+from board_cli.processes import liveness
 from board_cli.startup import feature_levels, prepare, stores
 from board_cli.supervisor import supervisor
 from tinykraft.testing.ports import free_ports
@@ -47,7 +49,10 @@ class FakeLayout(Layout):
             name, behaviour = argument.split("=")
             port = free_ports(1)[0]
             command = (sys.executable, "-c", CHILD, behaviour, str(port), str(self.data / f"{name}.pids"))
-            specs.append(ProcessSpec(name, command, self.data, {}, min(number, 1), port))
+            if behaviour == "worker":
+                command = (sys.executable, str(Path(__file__).with_name("deadlocking_worker.py")), *command[-2:])
+            liveness_port = port if behaviour == "worker" else None
+            specs.append(ProcessSpec(name, command, self.data, {}, min(number, 1), port, liveness_port=liveness_port))
         return specs
 
     def ports(self) -> dict[int, str]:
@@ -67,6 +72,9 @@ def main() -> int:
     prepare.spread_leaders = lambda *arguments: None
     feature_levels.raise_levels = lambda *arguments: None
     prepare.check_cluster = lambda layout: (layout.data / prepare.CLUSTER_FILE).touch()
+    if any(argument.endswith("=worker") for argument in sys.argv):
+        liveness.PERIOD_SECONDS = supervisor.IDLE_SECONDS = 0.1
+        liveness.FAILURE_THRESHOLD = 20
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
             on_ready=lambda: print("ready", flush=True)

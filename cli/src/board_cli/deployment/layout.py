@@ -80,6 +80,7 @@ class ProcessSpec:
     is_kafka_client: bool = False  # Whether it connects to the bootstrap servers of its environment.
     # In low-memory mode, the worker and the jobs that run as threads of this process. Each still has its own port.
     parts: tuple["ProcessSpec", ...] = ()
+    liveness_port: int | None = None  # A worker's health port, at which the supervisor checks that it is not frozen.
 
 
 @dataclass(frozen=True)
@@ -445,12 +446,13 @@ class Layout:
         name, web_port, port = service.name, self.web_port(service), self.health_port(service)
         worker = self.manage_process(service, f"{name} worker", "worker", "--health-port", str(port), stage=1, port=port)
         web = self.manage_process(service, name, "web", "--host", HOST, "--port", str(web_port), stage=2, port=web_port)
-        return [worker, web]
+        return [replace(worker, liveness_port=port), web]
 
     def _jobs(self, service: Service) -> ProcessSpec:
         """Describe the process that runs Celery's worker and beat."""
         port = self.jobs_port(service)
-        return self.manage_process(service, f"{service.name} jobs", "jobs", "--health-port", str(port), stage=2, port=port)
+        jobs = self.manage_process(service, f"{service.name} jobs", "jobs", "--health-port", str(port), stage=2, port=port)
+        return replace(jobs, liveness_port=port)
 
     def _all_in_one(self, service: Service) -> ProcessSpec:
         """Describe the one process of a service in low-memory mode."""
@@ -459,4 +461,5 @@ class Layout:
         arguments = ["all_in_one", "--host", HOST, "--port", str(web.port)]
         for kind, part in parts.items():
             arguments += [f"--{kind}-port", str(part.port), f"--{kind}-metrics", part.env["BOARD_METRICS"]]
-        return replace(web, command=self.manage(*arguments), is_kafka_client=True, parts=tuple(parts.values()))
+        command = self.manage(*arguments)
+        return replace(web, command=command, is_kafka_client=True, parts=tuple(parts.values()), liveness_port=worker.port)

@@ -1,4 +1,4 @@
-"""One process of the board: starting it, checking that it is ready, sending signals, and noticing its end.
+"""One process of the board: starting it, checking that it is ready and not frozen, sending signals, and noticing its end.
 
 It has its own session, so Ctrl-C reaches only the supervisor. On Linux it dies with the supervisor, even after `kill -9`.
 """
@@ -16,9 +16,11 @@ from urllib.parse import urlsplit
 from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.processes.launching import Fork, Process, launch
+from board_cli.processes.liveness import LivenessProbe
 from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - re-exported for compatibility
 
 READY_PROBE_TIMEOUT_SECONDS = 2.0
+STACK_DUMP_SECONDS = 1.0
 LOG_TAIL_LINES = 8
 LOG_TAIL_BYTES = 16 * 1024
 REFUSED_STATUS = 2  # The exit status of a service with an invalid environment variable; the next start would end the same way.
@@ -40,6 +42,7 @@ class Child:
         self.backoff_seconds = 0.0
         self.kill_at: float | None = None  # After `ask_to_end`: when it is killed, by time.monotonic().
         self.stays_stopped = False  # Whether `./board stop` has ended it.
+        self._liveness: LivenessProbe | None = None
 
     def start(self) -> None:
         """Start the process. Raises OSError if the program or the log file cannot be opened."""
@@ -50,10 +53,24 @@ class Child:
         self.started_at = time.monotonic()
         self.restart_at = None
         self.state.status, self.state.pid = "starting", self.process.pid
+        if self._liveness is not None:
+            self._liveness.close()
+        self._liveness = LivenessProbe(self.spec.liveness_port) if self.spec.liveness_port else None
 
     def is_ready(self) -> bool:
         """Return whether the process, and each part that runs in it, is ready."""
         return all(map(_is_ready, (self.spec, *self.spec.parts)))
+
+    def is_frozen(self) -> bool:
+        """Return whether it is a worker that should be running, but has stopped responding. Call this regularly."""
+        should_run = self.state.status in ("starting", "ready")
+        return should_run and self._liveness is not None and self._liveness.is_frozen()
+
+    def kill_with_stack_dump(self) -> None:
+        """Have the process write the stacks of its threads to its log, and kill it."""
+        self.signal(signal.SIGUSR2)  # `servicekit.runtime.command_line` handles this even while another thread holds the GIL.
+        self.signal(signal.SIGCONT)
+        self.ends_within(STACK_DUMP_SECONDS)
 
     def end_of(self) -> str | None:
         """Describe how the process exited. Return None while it runs, or if it was never started."""

@@ -1,4 +1,4 @@
-"""The process behind `board up`: it starts the board's processes in order, restarts those that die, and stops them in order.
+"""The process behind `board up`: it starts the board's processes in order, restarts those that die or freeze, and stops them.
 
 It has one thread. Signals set a flag, and the main loop reaps children, restarts them with back-off, writes the state file on
 every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
@@ -265,6 +265,7 @@ class Supervisor:
     def _tick(self) -> None:
         self.raise_if_stopped()
         self._follow_membership()
+        self._kill_frozen()
         self._reap(starting=False)
         if not self._state_is_written or self.state.fork_server_pid != self._forks.pid:
             self._save()
@@ -275,6 +276,13 @@ class Supervisor:
             drill_lock.end(self.layout)
         if drill_lock.restore_dead(self.layout):
             self.say("a drill was killed; what it had changed is restored")
+
+    def _kill_frozen(self) -> None:
+        """Kill the workers that have stopped responding. `_reap` then starts them again."""
+        for child in self.children:
+            if child.is_frozen():
+                self.say(f"{child.spec.name} is frozen; killing it; the stacks of its threads are in {child.log_path}")
+                child.kill_with_stack_dump()
 
     def _act(self, action: Action, names: list[str]) -> None:
         """Begin to end these children. `_reap` starts them again, unless they are to stay down. Raises CliError to refuse."""

@@ -1,8 +1,10 @@
 """The entry point of every service's manage.py: Django's command line, tuned to start and exit quickly."""
 
 import atexit
+import faulthandler
 import gc
 import os
+import signal
 import sys
 from importlib import import_module
 from importlib.util import find_spec
@@ -45,6 +47,15 @@ def import_rest_framework_without_extras() -> None:
     _import_without("rest_framework.compat", *REST_FRAMEWORK_EXTRAS)
 
 
+def _dump_stacks_on_signal() -> None:
+    """Make SIGUSR2 write the stacks of all threads to standard error. The handler needs no GIL, so it works in a deadlock.
+
+    Celery's worker takes SIGUSR1 for a handler of its own, which does need it.
+    """
+    if sys.platform != "win32":
+        faulthandler.register(signal.SIGUSR2)
+
+
 def _dump_rows() -> None:
     """Run `manage.py dump_rows`, which imports as little as it can until its turn in the backup has come."""
     from servicekit.runtime import sqlite_snapshot  # noqa: PLC0415 - no other command needs it
@@ -67,6 +78,7 @@ def main(settings_module: str) -> None:
     raise_open_files_limit()
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()
+        _dump_stacks_on_signal()
     if sys.argv[1:] == ["dump_rows"]:
         _dump_rows()
         return
