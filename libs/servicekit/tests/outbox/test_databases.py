@@ -109,7 +109,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
     settings.DATABASE_ROUTERS, settings.REPUBLISH = [ReplicaRouter()], "has a position table"
     broker = FakeBroker()
     relay = Relay(broker.make_producer)
-    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS  # Make the periodic pruning due, so that its queries run too.
+    relay._rows._pruning._pruned_at -= pruning.PRUNE_SECONDS  # Make the periodic pruning due, so that its queries run too.
     with transaction.atomic():
         publish(placed("b"))
     drain(relay)

@@ -16,7 +16,7 @@ from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.request import Request
 from servicekit.db import pruning
-from servicekit.outbox import relay
+from servicekit.outbox import relay, relay_rows
 from servicekit.outbox.idempotency import claim, key_of
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
@@ -103,9 +103,9 @@ def test_keys_are_forgotten_after_a_day() -> None:
     create(1)
     create(2, key="today")
     with transaction.atomic():
-        IdempotencyKey.objects.filter(key="k").update(created_at=timezone.now() - relay.KEEP - timedelta(minutes=1))
+        IdempotencyKey.objects.filter(key="k").update(created_at=timezone.now() - relay_rows.KEEP - timedelta(minutes=1))
     # The relay, which sends the outbox's events to Kafka, also prunes old keys. Make that due, and run it.
     found = relay.Relay(FakeBroker().make_producer)
-    found._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    found._pruning.prune_if_due()
+    found._rows._pruning._pruned_at -= pruning.PRUNE_SECONDS
+    found._rows.prune_if_due()
     assert IdempotencyKey.objects.get().key == "today"

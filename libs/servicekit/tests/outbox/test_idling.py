@@ -16,7 +16,7 @@ import pytest
 from django.db import transaction
 from fake_broker import FakeBroker
 from peers.valkey import valkey
-from servicekit.outbox import idling, relay, waking
+from servicekit.outbox import idling, relay, relay_pacing, waking
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest import revocations
@@ -64,9 +64,9 @@ def test_idle_relay_wakes_for_a_new_event_a_valkey_outage_and_shutdown(
     tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module, name, value in (
-        (relay, "IDLE_POLL_SECONDS", 1000.0),
-        (relay, "IDLE_AFTER_SECONDS", 0.0),
-        (relay, "POLL_SECONDS", 0.02),
+        (relay_pacing, "IDLE_POLL_SECONDS", 1000.0),
+        (relay_pacing, "IDLE_AFTER_SECONDS", 0.0),
+        (relay_pacing, "POLL_SECONDS", 0.02),
     ):
         monkeypatch.setattr(module, name, value)
     monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)

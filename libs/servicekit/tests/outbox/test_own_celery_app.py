@@ -24,7 +24,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from fake_broker import FakeBroker
 from kombu.utils import json as kombu_json
-from servicekit.outbox import celery_apps, task_sender
+from servicekit.outbox import celery_apps, relay_rows, task_sender
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
@@ -95,7 +95,7 @@ def send_all() -> Relay:
     """Run the relay once, and wait up to 60 s for its tasks to be sent."""
     relay = Relay(FakeBroker().make_producer)
     relay.drain_once(60)
-    relay._sender.close()
+    relay._tasks._sender.close()
     return relay
 
 
@@ -175,7 +175,7 @@ def test_a_pickle_is_not_loaded_for_a_task_that_takes_json(shop: Any) -> None:
 @pytest.mark.full
 def test_a_broker_that_hangs_delays_no_event_and_is_reported(shop: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(task_sender, "STALLED_SECONDS", 0.0)
-    monkeypatch.setattr(module, "BATCH_ROWS", 2)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 2)
     answers, broker = threading.Event(), FakeBroker()
 
     def hang(**_: Any) -> None:
@@ -199,7 +199,7 @@ def test_a_broker_that_hangs_delays_no_event_and_is_reported(shop: Any, monkeypa
 
 
 def test_tasks_need_no_kafka(shop: Any, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "BATCH_ROWS", 1)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 1)
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.0,))
     del settings.KAFKA_BOOTSTRAP_SERVERS
     write("a1")

@@ -20,7 +20,7 @@ from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.test import APIRequestFactory
 from servicekit.envelope import BadEvent
-from servicekit.outbox import refusals, tasks
+from servicekit.outbox import failing_topics, refusals, relay_rows, tasks
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
@@ -63,7 +63,7 @@ def refusing(code: int, *values: bytes) -> FakeBroker:
 
 @pytest.mark.parametrize("code", [KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_RECORD])
 def test_refused_event_blocks_only_its_key_and_topic_until_it_is_retried(code: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "BATCH_ROWS", 2)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 2)
     broker = refusing(code, b"a2")
     relay = Relay(broker.make_producer)
     for value in ("a1", "a2", "a3", "a4", "a5", "b1"):
@@ -99,7 +99,7 @@ def test_outbox_command_lists_and_drops_a_refused_event() -> None:
 
 
 def test_a_forbidden_topic_is_named_and_starves_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "BATCH_ROWS", 2)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 2)
     monkeypatch.setattr(refusals, "TOPIC_RETRY_SECONDS", 0)
     forbidden = KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)
     broker = FakeBroker(refuse=lambda sent: forbidden if sent.topic == "secrets" else None)
@@ -244,8 +244,9 @@ def test_a_value_of_another_type_is_not_sent(value: object) -> None:
 def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
     code: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name, value in {"BATCH_ROWS": 2, "FAILING_SECONDS": 0.0, "BACK_OFF_SECONDS": (0.0,)}.items():
-        monkeypatch.setattr(module, name, value)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 2)
+    monkeypatch.setattr(failing_topics, "FAILING_SECONDS", 0.0)
+    monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.0,))
     broker, first = refusing(code, b"a1"), write("a1")
     for value in ("a2", "a3"):
         write(value)

@@ -22,6 +22,7 @@ from django.db.backends.signals import connection_created
 from django.utils import timezone
 from fake_broker import FakeBroker, FakeProducer, Sent
 from servicekit.db import pruning
+from servicekit.outbox import lease, relay_pacing, relay_rows
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import DeliveryFailed, Relay
@@ -182,15 +183,15 @@ def test_relay_survives_a_database_outage(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
-    hold, errors = module.hold, iter([OperationalError("no route to host"), DatabaseError("still none")])
+    hold, errors = lease.hold, iter([OperationalError("no route to host"), DatabaseError("still none")])
 
-    def fail_twice(holder: Any) -> bool:
+    def fail_twice(holder: Any, using: str) -> bool:
         found = next(errors, None)
         if found is not None:
             raise found
-        return hold(holder)
+        return hold(holder, using)
 
-    monkeypatch.setattr(module, "hold", fail_twice)
+    monkeypatch.setattr(lease, "hold", fail_twice)
     write("a", "a1")
     with caplog.at_level(logging.WARNING), running(relay):
         wait_until(lambda: unsent() == [], "the event to be sent")
@@ -238,16 +239,16 @@ def test_relay_stops_promptly_while_the_broker_does_not_respond(relay: Relay, br
 def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """Another relay holds the lease, so this one never sends. It must still clear its earlier error."""
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
-    assert module.hold(uuid.uuid4())
-    hold, errors = module.hold, iter([OperationalError("connection refused")])
+    assert lease.hold(uuid.uuid4())
+    hold, errors = lease.hold, iter([OperationalError("connection refused")])
     standby = Relay(FakeBroker().make_producer)
 
-    def fail_once(holder: Any) -> bool:
+    def fail_once(holder: Any, using: str) -> bool:
         for error in errors:
             raise error
-        return hold(holder)
+        return hold(holder, using)
 
-    monkeypatch.setattr(module, "hold", fail_once)
+    monkeypatch.setattr(lease, "hold", fail_once)
     assert standby._run_once(threading.Event()) == 0
     assert standby.problem() == "connection refused"
     assert standby._run_once(threading.Event()) == 0
@@ -257,7 +258,8 @@ def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: p
 def test_relay_that_loses_the_lease_abandons_its_batch(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     broker.silent = True
     write("a", "a1")
-    monkeypatch.setattr(module, "hold", lambda holder: broker.log == [])  # The lease is lost as soon as a record was produced.
+    # The lease is lost as soon as a record was produced.
+    monkeypatch.setattr(lease, "hold", lambda holder, using: broker.log == [])
     started = time.monotonic()
     with pytest.raises(DeliveryFailed, match="the lease was lost to another relay"):
         relay.drain_once()
@@ -266,12 +268,12 @@ def test_relay_that_loses_the_lease_abandons_its_batch(relay: Relay, broker: Fak
 
 
 def test_more_than_a_batch_is_sent_without_a_pause(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "BATCH_ROWS", 7)
-    monkeypatch.setattr(module, "POLL_SECONDS", 600.0)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 7)
+    monkeypatch.setattr(relay_pacing, "POLL_SECONDS", 600.0)
     for number in range(40):
         write(f"{number % 3}", f"{number}")
     # The relay must wait for a wake-up only when no row is left.
-    monkeypatch.setattr(module, "WakeupListener", FakeListener)
+    monkeypatch.setattr(relay_pacing, "WakeupListener", FakeListener)
     with running(relay):
         wait_until(lambda: unsent() == [], "all to be sent")
     assert [sent.value.decode() for sent in broker.log] == [str(number) for number in range(40)]
@@ -290,30 +292,30 @@ class FakeListener:
 
 def test_only_events_sent_long_ago_are_pruned(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pruning, "PRUNE_ROWS", 3)
-    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    long_ago = timezone.now() - module.KEEP - timedelta(minutes=1)
+    relay._rows._pruning._pruned_at -= pruning.PRUNE_SECONDS
+    long_ago = timezone.now() - relay_rows.KEEP - timedelta(minutes=1)
     for number in range(7):
         write("a", f"old {number}", sent_at=long_ago)
-    write("a", "sent today", sent_at=timezone.now() - module.KEEP + timedelta(hours=1))
+    write("a", "sent today", sent_at=timezone.now() - relay_rows.KEEP + timedelta(hours=1))
     broker.refuse = lambda sent: TIMED_OUT
     stuck = write("b", "unsent")
     OutboxEvent.objects.filter(id=stuck.id).update(created_at=long_ago)
-    relay._pruning.prune_if_due()
+    relay._rows.prune_if_due()
     assert OutboxEvent.objects.filter(sent_at=long_ago).count() == 4
-    relay._pruning.prune_if_due()
-    relay._pruning.prune_if_due()
+    relay._rows.prune_if_due()
+    relay._rows.prune_if_due()
     left = OutboxEvent.objects.order_by("id")
     assert [bytes(row.value) for row in left] == [b"sent today", b"unsent"]
 
 
 def test_pruning_runs_at_most_once_per_interval(relay: Relay) -> None:
-    write("a", "old", sent_at=timezone.now() - module.KEEP * 2)
-    relay._pruning.prune_if_due()
+    write("a", "old", sent_at=timezone.now() - relay_rows.KEEP * 2)
+    relay._rows.prune_if_due()
     assert OutboxEvent.objects.count() == 1
-    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    relay._pruning.prune_if_due()
-    write("a", "old", sent_at=timezone.now() - module.KEEP * 2)
-    relay._pruning.prune_if_due()
+    relay._rows._pruning._pruned_at -= pruning.PRUNE_SECONDS
+    relay._rows.prune_if_due()
+    write("a", "old", sent_at=timezone.now() - relay_rows.KEEP * 2)
+    relay._rows.prune_if_due()
     assert OutboxEvent.objects.count() == 1
 
 
@@ -352,8 +354,8 @@ def test_order_per_key_holds_with_concurrent_writers_and_intermittent_failures(
 ) -> None:
     """Events may be duplicated, but for each key their last occurrences must be in the order of the commits."""
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.001,))
-    monkeypatch.setattr(module, "POLL_SECONDS", 0.01)
-    monkeypatch.setattr(module, "BATCH_ROWS", 10)
+    monkeypatch.setattr(relay_pacing, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 10)
     seen = iter(range(10**9))
     broker.refuse = lambda sent: TIMED_OUT if next(seen) % 11 == 5 else None  # Every eleventh record fails.
     keys = ("a", "b", "c", "d")
@@ -410,7 +412,7 @@ def test_an_idle_relay_keeps_its_connection_and_replaces_a_lost_one(
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_statements_of_a_batch(relay: Relay, database: object, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "hold", lambda holder: True)  # The lease is renewed by the clock.
+    monkeypatch.setattr(lease, "hold", lambda holder, using: True)  # The lease is renewed by the clock.
     write("1", "a")
     sent = statements_of(relay.drain_once)
     assert [statement.split()[0] for statement in sent] == ["SELECT", "SELECT", "SELECT", "BEGIN", "UPDATE", "COMMIT"]

@@ -19,7 +19,19 @@ from django.db import OperationalError
 from django.utils import timezone
 from fake_broker import FakeBroker
 from redis import RedisError
-from servicekit.outbox import changes, metrics, refusals, task_sender, tasks, waking
+from servicekit.outbox import (
+    changes,
+    failing_topics,
+    lease,
+    metrics,
+    refusals,
+    relay_database,
+    relay_pacing,
+    relay_tasks,
+    task_sender,
+    tasks,
+    waking,
+)
 from servicekit.outbox import relay as relays
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.models import OutboxEvent
@@ -56,10 +68,10 @@ class Clock:
 @pytest.fixture(autouse=True)
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     made = Clock()
-    for module in (relays, task_sender, waking, circuit_breaker):
+    for module in (relays, relay_database, relay_pacing, relay_tasks, failing_topics, task_sender, waking, circuit_breaker):
         monkeypatch.setattr(module, "time", made)
-    monkeypatch.setattr(relays, "WakeupListener", lambda: made)
-    monkeypatch.setattr(relays, "_wake_at", Mock())
+    monkeypatch.setattr(relay_pacing, "WakeupListener", lambda: made)
+    monkeypatch.setattr(relay_pacing, "_wake_at", Mock())
     return made
 
 
@@ -162,15 +174,14 @@ def test_a_task_that_is_sent_during_the_shutdown_is_marked_and_the_next_one_wait
         delivery.acknowledged.append(rows[0].id)
 
     monkeypatch.setattr(tasks, "send", send)
-    monkeypatch.setattr(relays, "STOP_FLUSH_SECONDS", 60)
     for value in "ab":
         write(value, tasks.QUEUE)
     relay = Relay(FakeBroker().make_producer)
     assert (relay.drain_once(0), has_begun.wait(60)) == (2, True)
-    close = relay._sender.close
+    close = relay._tasks._sender.close
     # The first task ends only after the shutdown has begun.
-    monkeypatch.setattr(relay._sender, "close", lambda: (close(), may_end.set()))
-    relay._finish_tasks()
+    monkeypatch.setattr(relay._tasks._sender, "close", lambda: (close(), may_end.set()))
+    relay._tasks.finish(60)
     assert unsent() == ["b"]
 
 
@@ -204,7 +215,7 @@ def test_a_relay_of_another_database_is_named_in_reports_and_its_crash_stops_the
     first, second, stop = Relay(), Relay(), threading.Event()
     others = OtherRelays({"a": first, "b": second})
     assert (others.problem(), others.warning()) == (None, None)
-    first._problem, second._problem, second._table_warning = "down", "full", "no tables"
+    first._problem, second._problem, second._database.warning = "down", "full", "no tables"
     assert (others.problem(), others.warning()) == ("database a: down; database b: full", "database b: no tables")
     first.run, second.run = lambda stop: stop.wait(60), Mock(side_effect=OperationalError("crashed"))
     with pytest.raises(OperationalError, match="crashed"):
@@ -259,7 +270,7 @@ def test_wake_up_drains_pending_wake_ups_without_waiting(valkey: Mock) -> None:
 
 def test_standby_resets_the_backoff_and_clears_the_problem(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
     relay = Relay(FakeBroker().make_producer)
-    monkeypatch.setattr(relay, "_hold_lease", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
+    monkeypatch.setattr(lease, "hold", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
     problems = [(relay._run_once(clock), relay.problem()) for _ in range(3)]
     assert (clock.waits, problems[1]) == ([0.1, 0.1], (0, None))
 

@@ -83,7 +83,7 @@ def test_a_task_that_always_fails_holds_back_no_later_task(monkeypatch: pytest.M
 
 
 def test_tasks_are_sent_while_an_event_waits_for_its_broker(sent: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("servicekit.outbox.relay.POLL_SECONDS", 0)
+    monkeypatch.setattr("servicekit.outbox.relay_pacing.POLL_SECONDS", 0)
     producer, names = FakeBroker().make_producer(), ["first", "second"]
     acknowledge, waiting = producer.poll, OutboxEvent.objects.filter(topic=tasks.QUEUE, sent_at__isnull=True)
 

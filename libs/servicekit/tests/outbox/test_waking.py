@@ -16,8 +16,7 @@ import pytest
 from django.db import transaction
 from fake_broker import FakeBroker
 from peers.valkey import ValkeyServer, valkey
-from servicekit.outbox import relay as relay_module
-from servicekit.outbox import waking
+from servicekit.outbox import relay_pacing, waking
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
 from servicekit.outbox.waking import WakeupListener, wake_relay
@@ -133,7 +132,7 @@ def test_wake_ups_work_again_after_valkey_restarts(server: ValkeyServer, monkeyp
 
 def test_a_commit_wakes_the_relay(database: object, server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
     """The relay would sleep far longer than this test waits."""
-    monkeypatch.setattr(relay_module, "POLL_SECONDS", 1000.0)
+    monkeypatch.setattr(relay_pacing, "POLL_SECONDS", 1000.0)
     broker, stop = FakeBroker(), threading.Event()
     thread = threading.Thread(target=Relay(broker.make_producer).run, args=(stop,), daemon=True)
     thread.start()

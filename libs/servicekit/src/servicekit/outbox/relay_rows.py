@@ -1,0 +1,96 @@
+"""The queries by which a relay (the loop that sends an outbox to Kafka) reads unsent rows, marks them, and deletes old ones.
+
+A row holds an event or a Celery task. One that could not be sent may be marked as refused, and is retried later (`refusals`).
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from django.db import connections, transaction
+from django.utils import timezone
+
+from servicekit.db import plain_sql
+from servicekit.db.pruning import Pruning
+from servicekit.db.sqlite_lock import write_lock
+from servicekit.outbox import refusals, tasks
+from servicekit.outbox.delivery import Delivery
+from servicekit.outbox.models import IdempotencyKey, OutboxEvent
+from servicekit.outbox.relay_positions import RelayPositions
+from servicekit.runtime import crash_points
+
+BATCH_ROWS = 500
+KEEP = timedelta(days=1)  # How long sent events and idempotency keys are kept.
+_ANY_UNSENT_ROW = "SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"
+_MARK_AS_SENT = "UPDATE outbox_event SET sent_at = %s, refusal = '', retry_at = NULL WHERE id IN ({})"
+
+
+class RelayRows:
+    """The outbox table of the database `alias`. It remembers a summary of the refused rows, so that /readyz needs no query."""
+
+    def __init__(self, alias: str) -> None:
+        self._alias = alias
+        self._refused: list[refusals.Refused] = []
+        self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, alias)
+
+    def read_unsent(self, *, is_sending_tasks: bool, are_events_failing: bool) -> tuple[list[OutboxEvent], list[OutboxEvent]]:
+        """Return the next events and the next tasks. While one kind is stuck, it must not crowd the other out of the batch."""
+        if is_sending_tasks:  # The previous tasks are still being sent, so read only events.
+            return self._read_events(), []
+        # An idle relay runs only this query, which is much cheaper without the ORM.
+        if not plain_sql.rows(_ANY_UNSENT_ROW, using=self._alias):
+            self.forget_refused()
+            return [], []
+        if are_events_failing:  # They may pile up, so tasks get a limit of their own.
+            events, task_rows = self._read_events(), self.read_tasks()
+        else:
+            rows = refusals.sendable(BATCH_ROWS, self._alias)
+            events = [row for row in rows if row.topic != tasks.QUEUE]
+            task_rows = [row for row in rows if row.topic == tasks.QUEUE]
+        if not events and not task_rows:  # All unsent rows are refused, or blocked by a refused one.
+            self._refused = refusals.summary(self._alias)
+        return events, task_rows
+
+    def _read_events(self) -> list[OutboxEvent]:
+        return refusals.sendable(BATCH_ROWS, self._alias, tasks=False)
+
+    def read_tasks(self) -> list[OutboxEvent]:
+        return refusals.sendable(BATCH_ROWS, self._alias, tasks=True)
+
+    def mark(self, delivery: Delivery, positions: RelayPositions | None = None) -> None:
+        """Mark the rows of a delivery as sent or refused, and store their `positions` in Kafka, in one transaction.
+
+        If the process dies before this, the rows are sent again.
+        """
+        if delivery.acknowledged:
+            crash_points.reach("outbox.after-send-before-mark")
+        if delivery.acknowledged or delivery.refused:
+            with write_lock(self._alias), transaction.atomic(self._alias):
+                now, ids = connections[self._alias].ops.adapt_datetimefield_value(timezone.now()), delivery.acknowledged
+                plain_sql.execute(_MARK_AS_SENT.format(plain_sql.places(ids)), now, *ids, using=self._alias)
+                refusals.mark(delivery.refused, self._alias)
+                if positions is not None:
+                    positions.record(delivery)
+        if delivery.refused or self._refused:
+            self._refused = refusals.summary(self._alias)
+
+    def prune_if_due(self) -> None:
+        self._pruning.prune_if_due()
+
+    @property
+    def has_refused(self) -> bool:
+        return bool(self._refused)
+
+    def forget_refused(self) -> None:
+        self._refused = []
+
+    def problem(self) -> str | None:
+        """Describe the topics that accept no events at all, if there are any."""
+        return _describe([refusal for refusal in self._refused if refusal.error in refusals.OF_TOPIC])
+
+    def warning(self) -> str | None:
+        """Describe the single events that were refused, if there are any."""
+        return _describe([refusal for refusal in self._refused if refusal.error not in refusals.OF_TOPIC])
+
+
+def _describe(refused: Sequence[refusals.Refused]) -> str | None:
+    return f"events wait, see `manage.py outbox`. {'. '.join(map(str, refused))}" if refused else None
