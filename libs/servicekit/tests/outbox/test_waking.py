@@ -145,3 +145,5 @@ def test_a_commit_wakes_the_relay(database: object, server: ValkeyServer, monkey
     wake_relay()
     thread.join(LONG)
     assert not thread.is_alive()
+    # At a stop, a thread of the relay publishes a wake-up too. It would fail if `fresh_waker` closed its socket meanwhile.
+    wait_until(lambda: "relay stop" not in [alive.name for alive in threading.enumerate()], "the relay's last wake-up")
