@@ -6,6 +6,7 @@ original record, and its id is that record's `topic:partition:offset`. It is ope
 """
 
 import io
+from contextlib import closing
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
@@ -64,6 +65,7 @@ def kafka(monkeypatch: pytest.MonkeyPatch, database: Any) -> Kafka:
     made = Kafka()
     monkeypatch.setattr(letters, "Topics", lambda servers, name: made)
     monkeypatch.setattr(letters, "reader", lambda servers, name, tells_end: tells_end and made)
+    monkeypatch.setattr(letters, "closing_consumer", closing)
     monkeypatch.setattr(letters, "time", SimpleNamespace(monotonic=lambda: made.now))
     monkeypatch.setattr(handling, "_handlers", {})
     monkeypatch.setattr(handling, "_topics", set())
