@@ -6,7 +6,7 @@ from pathlib import Path
 
 from board_cli.drills.tail import Place
 
-# `servicekit.consuming.runner` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
+# `servicekit.consuming.assignment` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
 ASSIGNED = "assigned "
 PARTITION = re.compile(r"([\w.-]+)-(\d+) from (\d+)")
 PLAIN_LINE = re.compile(r"\d\S+ [A-Z]+ [\w.]+: (?P<message>.*)")  # In debug mode: time, level, logger and message.

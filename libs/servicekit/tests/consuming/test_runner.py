@@ -16,6 +16,8 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 from event_histories import History, posts
 from servicekit.consuming import dead_letters, records, runner
+from servicekit.consuming.commits import OffsetCommits
+from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import current_id
 from servicekit.envelope import Envelope, encode, parse_object
@@ -128,13 +130,13 @@ def test_revoked_partitions_are_committed_before_the_next_owner_gets_them(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Asynchronous commits are disabled here, so only the synchronous commit on revocation can have stored the offsets."""
-    commit = GroupConsumer._commit
+    commit = OffsetCommits.commit
 
-    def only_synchronous(self, consumer, partitions, *, asynchronous: bool) -> None:
+    def only_synchronous(self, consumer, partitions=None, *, asynchronous: bool = True) -> None:
         if not asynchronous:
             commit(self, consumer, partitions, asynchronous=False)
 
-    monkeypatch.setattr(GroupConsumer, "_commit", only_synchronous)
+    monkeypatch.setattr(OffsetCommits, "commit", only_synchronous)
     found: dict[tuple[str, int], int] = {}
 
     def assigned(other: Consumer, partitions: list[TopicPartition]) -> None:
@@ -225,13 +227,13 @@ def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
 def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
-    for _ in range(runner.DEAD_IN_A_ROW_MAX + 5):
+    for _ in range(DEAD_IN_A_ROW_MAX + 5):
         kafka.send_raw(topic, json.dumps(unknown).encode())
     kafka.send(topic, good)
     with running(consumer):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "offsets committed")
-    assert consumer.skipped_unknown == runner.DEAD_IN_A_ROW_MAX + 5
+    assert consumer.skipped_unknown == DEAD_IN_A_ROW_MAX + 5
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
@@ -242,7 +244,7 @@ def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, nam
     history = History("100")
     first, other = history.create(), history.update()
     odd = {**json.loads(encode(other)), "dataversion": 9, "data": {}}
-    for _ in range(runner.DEAD_IN_A_ROW_MAX + 5):
+    for _ in range(DEAD_IN_A_ROW_MAX + 5):
         kafka.send_raw(topic, json.dumps(odd).encode())
     kafka.send(topic, other, first)
     with running(consumer):
@@ -328,20 +330,20 @@ def test_too_many_consecutive_dead_letters_stop_the_consumer_until_a_restart(
     kafka, topic, name, diary, consumer, running
 ) -> None:
     good = History("100").create()
-    for _ in range(runner.DEAD_IN_A_ROW_MAX + 3):
+    for _ in range(DEAD_IN_A_ROW_MAX + 3):
         kafka.send_raw(topic, b"no event")
     kafka.send(topic, good)
     with running(consumer):
         wait_until(lambda: "in a row" in (consumer.problem() or ""), "the consumer to stop")
         wait_until(lambda: kafka.members(name) == {}, "it has left the group")
-        assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.DEAD_IN_A_ROW_MAX
-        assert sum(kafka.committed(name).values()) == runner.DEAD_IN_A_ROW_MAX
+        assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == DEAD_IN_A_ROW_MAX
+        assert sum(kafka.committed(name).values()) == DEAD_IN_A_ROW_MAX
         assert diary.events("100") == []
     # After a restart the consumer continues where it stopped.
     again = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     with running(again):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
-    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.DEAD_IN_A_ROW_MAX + 3
+    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == DEAD_IN_A_ROW_MAX + 3
 
 
 @pytest.mark.full
@@ -349,10 +351,10 @@ def test_good_event_resets_the_count_of_consecutive_dead_letters(kafka, topic, n
     history = History("100")
     history.create()
     for _ in range(3):
-        for _ in range(runner.DEAD_IN_A_ROW_MAX - 1):
+        for _ in range(DEAD_IN_A_ROW_MAX - 1):
             kafka.send_raw(topic, b"no event")
         kafka.send(topic, history.update())
     with running(consumer):
         wait_until(lambda: len(diary.events("100")) == 3, "the good events")
     assert consumer.problem() is None
-    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 3 * (runner.DEAD_IN_A_ROW_MAX - 1)
+    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 3 * (DEAD_IN_A_ROW_MAX - 1)

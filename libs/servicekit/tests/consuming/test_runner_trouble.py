@@ -5,8 +5,7 @@
 
 An event's effect is its entry in `diary`. A consumer stores when it last reached the end of each partition (a mark).
 `store.read("article", [])` reads no documents, only these marks: `ends_ms`, `has_seen_end` and `lag_ms`. A consumer's `problem()`
-says why it is not ready, `_next` has the positions of its assigned partitions, and `_uncommitted` has the partitions whose
-offsets it must still commit to Kafka.
+says why it is not ready. `_uncommitted` has the partitions whose offsets it must still commit to Kafka.
 """
 
 import threading
@@ -16,9 +15,10 @@ import pytest
 from confluent_kafka import KafkaError, Message, TopicPartition
 from event_histories import History, posts
 from peers.valkey import ValkeyServer
-from servicekit.consuming import runner
+from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS
 from servicekit.consuming.positions import PositionMoved, Step
+from servicekit.consuming.progress import CHECK_SECONDS
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.store import Change
 from servicekit.envelope import Envelope, encode
@@ -64,11 +64,11 @@ def test_partitions_revoked_during_a_pause_are_consumed_when_they_are_assigned_a
     quick = {"heartbeat.interval.ms": 100}
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], own, quick)
     with running(consumer):
-        wait_until(lambda: len(consumer._at_end) == 3, "all partitions")
+        wait_until(lambda: len(consumer._progress._at_end) == 3, "all partitions")
         own_valkey.kill()
         wait_until(lambda: "valkey" in (consumer.problem() or ""), "the pause")
         with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, quick)):
-            wait_until(lambda: len(consumer._next) < 3, "a partition to be taken away")
+            wait_until(lambda: len(consumer._assignment.positions) < 3, "a partition to be taken away")
             own_valkey.start()
             wait_until(lambda: consumer.problem() is None, "the end of the pause")
         for partition in range(3):
@@ -183,13 +183,13 @@ def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary
 def test_unexpected_offset_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
     """A record beyond the position may be left over from before a seek. If it arrives again, the log really has a gap."""
     store.begin([(topic, 0)])
-    consumer._next = {(topic, 0): 0}
+    consumer._assignment.positions[topic, 0] = 0
     event = History("100").create()
     message = Message(topic=topic, partition=0, offset=5, key=b"100", value=encode(event))
     with pytest.raises(PositionMoved):
-        consumer._process(message)
+        consumer._records._process_one(message)
     assert store.positions([(topic, 0)]) == {(topic, 0): 0}
-    consumer._process(message)
+    consumer._records._process_one(message)
     assert diary.events("100") == [event.id]
     assert store.positions([(topic, 0)]) == {(topic, 0): 6}
 
@@ -232,9 +232,9 @@ def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, 
                 lambda: min(store.read("article", []).ends_ms.values()) > max(marked.values()), "newer marks, without events"
             )
             process.kill()
-            wait_until(lambda: lag_ms() > 3 * runner.CHECK_SECONDS * 1000, "a lag")
+            wait_until(lambda: lag_ms() > 3 * CHECK_SECONDS * 1000, "a lag")
             process.start()
-            wait_until(lambda: lag_ms() < 2 * runner.CHECK_SECONDS * 1000, "no lag")
+            wait_until(lambda: lag_ms() < 2 * CHECK_SECONDS * 1000, "no lag")
 
 
 def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, topic, diary, store, consumer, running) -> None:
@@ -249,35 +249,37 @@ def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, t
         wait_until(lambda: diary.has_all(events), "all effects")
 
 
-def test_rejected_commit_is_repeated_for_partitions_that_are_still_assigned(consumer, topic) -> None:
-    consumer._next = {(topic, 0): 5}
+def test_rejected_commit_is_repeated_for_partitions_that_are_still_assigned(topic) -> None:
+    commits = OffsetCommits({(topic, 0): 5})
     refusal = KafkaError(KafkaError.REBALANCE_IN_PROGRESS)
-    consumer._on_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
-    assert consumer._uncommitted == {(topic, 0)}
-    consumer._uncommitted.clear()
-    consumer._on_commit(None, [TopicPartition(topic, 0, 5)])
-    assert consumer._uncommitted == set()
+    commits.on_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
+    assert commits._uncommitted == {(topic, 0)}
+    commits._uncommitted.clear()
+    commits.on_commit(None, [TopicPartition(topic, 0, 5)])
+    assert commits._uncommitted == set()
 
 
-def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_offsets(consumer, topic) -> None:
+def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_offsets(topic) -> None:
     """Otherwise librdkafka would queue commits while the coordinator moves, and then send them one by one."""
     sent: list[dict[int, int]] = []
+    positions: dict[tuple[str, int], int] = {}
+    commits = OffsetCommits(positions)
 
     class Kafka:
         def commit(self, *, offsets: list[TopicPartition], asynchronous: bool) -> None:
             sent.append({p.partition: p.offset for p in offsets})
 
     def commit_position(partition: int, offset: int, *, asynchronous: bool = True) -> None:
-        consumer._next[topic, partition] = offset
-        consumer._commit_at_once([(topic, partition)])  # So the interval does not hold it back.
-        consumer._commit(Kafka(), consumer._next, asynchronous=asynchronous)
+        positions[topic, partition] = offset
+        commits.add_urgent([(topic, partition)])  # So the interval does not hold it back.
+        commits.commit(Kafka(), asynchronous=asynchronous)
 
     commit_position(0, 5)
     commit_position(0, 6)
     commit_position(1, 7)
     assert sent == [{0: 5}]
-    consumer._on_commit(None, [TopicPartition(topic, 0, 5)])
-    consumer._commit(Kafka(), consumer._next, asynchronous=True)
+    commits.on_commit(None, [TopicPartition(topic, 0, 5)])
+    commits.commit(Kafka(), asynchronous=True)
     assert sent == [{0: 5}, {0: 6, 1: 7}]
     # The synchronous commit on revocation is sent at once, even with another in flight.
     commit_position(1, 8, asynchronous=False)

@@ -88,7 +88,7 @@ def test_an_idle_member_and_one_without_partitions_are_ready(kafka, name, diary,
     options = {"group.protocol": protocol} | ({"heartbeat.interval.ms": 100} if protocol == "classic" else {})
     both, clock = [GroupConsumer(kafka.bootstrap_servers, name, [name], diary, options) for _ in range(2)], Clock()
     for member in both:
-        member._stalls = StallWatch(20, clock)
+        member._progress.stalls = StallWatch(20, clock)
     with running(*both):
         wait_until(lambda: sorted(map(len, kafka.members(name).values())) == [0, 1], "a member without partitions")
         clock.now = 1000

@@ -3,7 +3,8 @@
 import pytest
 from event_histories import posts
 from redis.connection import AbstractConnection
-from servicekit.consuming import continuity, runner
+from servicekit.consuming import continuity
+from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.positions import Step
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.topics import Topics
@@ -44,15 +45,17 @@ class Commits:
         self.times.append(self.now)
 
 
-def test_the_first_event_after_a_quiet_time_is_committed_at_once_and_later_ones_every_two_seconds(diary, monkeypatch) -> None:
-    monkeypatch.setattr(runner, "time", commits := Commits())
-    consumer, partition = GroupConsumer("127.0.0.1:1", "group", ["topic"], diary), ("topic", 0)
+def test_the_first_event_after_a_quiet_time_is_committed_at_once_and_later_ones_every_two_seconds(monkeypatch) -> None:
+    monkeypatch.setattr("servicekit.consuming.commits.time", commits := Commits())
+    positions, partition = {}, ("topic", 0)
+    offset_commits = OffsetCommits(positions)
     for offset, commits.now in enumerate((1000.5, 1001.0, 1001.5, 1002.0, 1002.5, 1003.9, 1004.0, 1009.3, 1009.4, 1009.5)):
-        consumer._advance(partition, offset)
+        positions[partition] = offset
+        offset_commits.add(partition)
         if commits.now == 1009.5:
-            consumer._commit_at_once([partition])  # As after a seek.
-        consumer._commit(commits, [partition], asynchronous=True)
-        consumer._on_commit(None, [])
+            offset_commits.add_urgent([partition])  # As after a seek.
+        offset_commits.commit(commits)
+        offset_commits.on_commit(None, [])
     assert commits.times == [1000.5, 1002.0, 1004.0, 1009.3, 1009.5]
 
 

@@ -93,7 +93,7 @@ DRILLS = (
             "popular or the new consumer did not continue where the group was. Somebody may have moved the group's offsets. "
             "When its store has been emptied, popular reads from the beginning.",
         ),
-        code="libs/servicekit/src/servicekit/consuming/runner.py:GroupConsumer._assigned",
+        code="libs/servicekit/src/servicekit/consuming/assignment.py:Assignment.on_assign",
         kafka=(
             CREATE,
             # What earlier lessons have left would look as if it were read twice.

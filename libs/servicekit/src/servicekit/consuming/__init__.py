@@ -34,21 +34,21 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
-    from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Step
+    from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Projection, Step
     from servicekit.consuming.projecting import DocumentProjection, live_store
     from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
     from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
     from servicekit.consuming.retries import RetryLater, RetryPolicy
-    from servicekit.consuming.runner import GroupConsumer, Projection
+    from servicekit.consuming.runner import GroupConsumer
     from servicekit.consuming.store import Change, ProjectionStore
 else:
     __getattr__ = lazy_exports(
         __name__,
-        positions="DependencyDown PositionMoved Positions Step",
+        positions="DependencyDown PositionMoved Positions Projection Step",
         projecting="DocumentProjection live_store",
         reads="Found Ranking ReadResult Reference",
         rebuild="Rebuild RebuildFailed Rebuilt",
         retries="RetryLater RetryPolicy",
-        runner="GroupConsumer Projection",
+        runner="GroupConsumer",
         store="Change ProjectionStore",
     )

@@ -13,7 +13,7 @@ from typing import Protocol, runtime_checkable
 from confluent_kafka import Message
 
 from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Step
-from servicekit.consuming.records import open_record
+from servicekit.consuming.records import open_record, partition_of
 from servicekit.consuming.retries import RetryLater
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 
@@ -69,7 +69,7 @@ def _leading_valid_records(messages: Sequence[Message], positions: Mapping[Parti
     """Collect records up to the first message that is an error, has an unexpected offset, or cannot be decoded."""
     batch = Batch()
     for message in messages:
-        partition = (str(message.topic()), int(message.partition() or 0))
+        partition = partition_of(message)
         expected = batch.positions.get(partition, positions.get(partition))
         if message.error() is not None or expected is None or message.offset() != expected:
             break

@@ -1,12 +1,14 @@
-"""The interface between a consumer and the store of its positions, and the errors that such a store raises.
+"""The interface between a consumer, its projection and the store of its positions, and the errors that such a store raises.
 
 A position is the offset of the next record to apply in a partition. It is stored with the effects of the records, and is changed
 by compare-and-set, so a consumer with an outdated position cannot apply a record twice or skip one.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, runtime_checkable
+
+from servicekit.envelope import Envelope
 
 Partition = tuple[str, int]  # The topic and the partition's number.
 
@@ -48,6 +50,23 @@ class Positions(Protocol):
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """Record that the consumer has read these partitions to their end. A store may ignore this."""
+
+
+class Projection(Protocol):
+    """What a `GroupConsumer` applies events to. Implement it to keep the effects of events in a store of your own."""
+
+    @property
+    def store(self) -> Positions:
+        """The store of the projection's positions."""
+
+    types: Container[str]  # Events of other types are skipped, whatever their contents.
+
+    def apply(self, step: Step, envelope: Envelope) -> None:
+        """Apply the event, and move the position from `step.expected` to `step.next`, in one transaction.
+
+        Raises PositionMoved if another position is stored, and DependencyDown if the store is not available. Any other exception
+        counts as a failure of this event, which the consumer retries.
+        """
 
 
 class Progress(NamedTuple):

@@ -22,11 +22,12 @@ from tinykraft_wire.client.closing import close_consumer, closing_consumer
 
 from servicekit.consuming import marks
 from servicekit.consuming.batches import apply_batch
+from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
+from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Projection, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.consuming.records import open_record
-from servicekit.consuming.runner import DEAD_IN_A_ROW_MAX, POLL_SECONDS, Projection, read
+from servicekit.consuming.runner import POLL_SECONDS, read
 from servicekit.consuming.store import ProjectionStore
 from servicekit.consuming.topic_watch import replaced_topics
 from servicekit.consuming.topics import Topics

@@ -11,6 +11,7 @@ from typing import Any, cast
 
 from confluent_kafka import Message
 
+from servicekit.consuming.positions import Partition
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, format_time, from_fields, parse_object
 
 _PREFIX = "ce_"
@@ -61,3 +62,7 @@ def _time(message: Message) -> str:
     now, milliseconds = datetime.now(UTC), message.timestamp()[1]
     is_possible = 0 < milliseconds <= now.timestamp() * 1000
     return format_time(datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds) if is_possible else now)
+
+
+def partition_of(message: Message) -> Partition:
+    return str(message.topic()), int(message.partition() or 0)

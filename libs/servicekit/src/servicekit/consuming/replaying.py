@@ -10,9 +10,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, reader
-from servicekit.consuming.positions import DependencyDown, Step
+from servicekit.consuming.positions import DependencyDown, Projection, Step
 from servicekit.consuming.records import open_record
-from servicekit.consuming.runner import Projection
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 

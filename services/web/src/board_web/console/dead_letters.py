@@ -27,7 +27,7 @@ SUFFIX = ".dlt"
 # The page reads at most this many dead letters from each partition, and at most this many partitions.
 LETTERS_MAX, PARTITIONS_MAX = 25, 30
 Address = tuple[str, int, int]  # Topic, partition and offset.
-# The reason begins with this if the event was decoded and its handler failed (`servicekit.consuming.runner`).
+# The reason begins with this if the event was decoded and its handler failed (`servicekit.consuming.failures`).
 EFFECT_FAILED = "the effect failed"
 
 

@@ -1,0 +1,89 @@
+"""Commits a consumer's positions to Kafka as the offsets of its group, so that tools can show the lag.
+
+No consumer of ours reads these offsets: the projection's store decides where reading continues. So they may follow late, and also
+backwards, if the store was emptied, rebuilt or restored. They are committed at once after a quiet time, a seek or a rebalance,
+and otherwise at an interval (ADR 0145).
+"""
+
+import logging
+import math
+import time
+from collections.abc import Iterable, Mapping
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+
+from servicekit.consuming.positions import Partition
+from servicekit.runtime.project import commit_interval_ms
+
+log = logging.getLogger("servicekit.consuming.runner")
+# Timed work may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.
+EARLY_SECONDS = 0.01
+
+
+class OffsetCommits:
+    """Knows which of `positions`, the next offsets of the assigned partitions, Kafka does not have yet."""
+
+    def __init__(self, positions: Mapping[Partition, int]) -> None:
+        self._positions = positions
+        self._interval_seconds = commit_interval_ms() / 1000
+        self._uncommitted: set[Partition] = set()
+        # Only one asynchronous commit may be in flight. While the coordinator moves, librdkafka would queue the commits and send
+        # them half a second apart, with outdated positions.
+        self._is_in_flight = False
+        self._commit_at = 0.0  # The earliest time of the next asynchronous commit.
+
+    def reset(self) -> None:
+        """Forget the commits of the previous client."""
+        self._uncommitted.clear()
+        self._is_in_flight = False
+
+    def add(self, partition: Partition) -> None:
+        """Note that the partition's position has changed."""
+        self._uncommitted.add(partition)
+
+    def add_urgent(self, partitions: Iterable[Partition]) -> None:
+        """Have the next `commit` send these partitions without waiting for the interval.
+
+        Call it after a seek too, even if the position is unchanged: a seek waits for the pending Fetch, and a commit makes our
+        broker end that Fetch (ADR 0060).
+        """
+        self._uncommitted.update(partitions)
+        self._commit_at = 0.0
+
+    def forget(self, partition: Partition) -> None:
+        self._uncommitted.discard(partition)
+
+    def due_at(self) -> float:
+        """Return the `time.monotonic` of the next commit, which is infinite if there is nothing to commit."""
+        return self._commit_at if self._uncommitted else math.inf
+
+    def commit(self, consumer: Consumer, partitions: Iterable[Partition] | None = None, *, asynchronous: bool = True) -> None:
+        """Commit the changed positions of these partitions, or of all. An asynchronous commit does nothing until it is due."""
+        pending = self._uncommitted & self._positions.keys()
+        if partitions is not None:
+            pending &= set(partitions)
+        now = time.monotonic()
+        is_due = not self._is_in_flight and now >= self._commit_at - EARLY_SECONDS
+        if not pending or (asynchronous and not is_due):
+            return
+        # The intervals of all groups on a machine end together, so that their commits wake the brokers only once.
+        intervals_passed = (now + EARLY_SECONDS) // self._interval_seconds
+        self._commit_at = (intervals_passed + 1) * self._interval_seconds
+        offsets = [TopicPartition(*partition, self._positions[partition]) for partition in sorted(pending)]
+        self._uncommitted -= pending
+        try:
+            if asynchronous:
+                self._is_in_flight = True
+                consumer.commit(offsets=offsets, asynchronous=True)
+            else:
+                consumer.commit(offsets=offsets, asynchronous=False)
+        except KafkaException as error:
+            self.on_commit(error.args[0], offsets)
+
+    def on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
+        """The client's callback with the result of a commit. Partitions whose commit has failed are committed again."""
+        self._is_in_flight = False
+        failed = {(p.topic, p.partition): error or p.error for p in partitions if error is not None or p.error is not None}
+        if failed:
+            log.warning("the offsets were not committed: %s", next(iter(failed.values())))
+            self.add_urgent(failed.keys() & self._positions.keys())

@@ -1,0 +1,116 @@
+"""Decides what becomes of a record that a consumer cannot apply: a retry, or a dead letter.
+
+- An unreadable record becomes a dead letter at once.
+- A record whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no more tries.
+- Rather than send more than DEAD_IN_A_ROW_MAX dead letters in a row, the consumer stops: it is probably at fault itself.
+"""
+
+import logging
+from collections.abc import Mapping
+
+from confluent_kafka import Consumer, Message, TopicPartition
+
+from servicekit.consuming.commits import OffsetCommits
+from servicekit.consuming.dead_letters import DeadLetters
+from servicekit.consuming.positions import Partition, Projection, Step
+from servicekit.consuming.retries import Retries, RetryLater
+from servicekit.envelope import Envelope
+from servicekit.runtime import crash_points
+
+log = logging.getLogger("servicekit.consuming.runner")
+DEAD_IN_A_ROW_MAX = 20
+
+
+class TooManyDeadLetters(Exception):
+    """DEAD_IN_A_ROW_MAX records in a row became dead letters, so the consumer stops until its process is restarted."""
+
+
+class FailedRecords:
+    """Holds the records that wait for a retry, and keeps their partitions paused. `positions` has the assigned partitions."""
+
+    def __init__(
+        self,
+        projection: Projection,
+        positions: Mapping[Partition, int],
+        commits: OffsetCommits,
+        retries: Retries,
+        dead_letters: DeadLetters,
+    ) -> None:
+        self._projection, self._positions, self._commits = projection, positions, commits
+        self._retries, self._dead_letters = retries, dead_letters
+        self.paused: set[Partition] = set()  # The partitions that the client has paused for a retry.
+        self._dead_in_a_row = 0
+
+    def reset(self) -> None:
+        """Forget the waiting records of the previous client. They are fetched again, and their tries still count."""
+        self._retries.waiting.clear()
+        self.paused.clear()
+
+    def forget(self, partition: Partition) -> None:
+        """Drop the partition's waiting record, because the partition is lost or has another position now."""
+        self._retries.waiting.pop(partition, None)
+
+    def is_waiting(self, partition: Partition) -> bool:
+        return partition in self._retries.waiting
+
+    def seconds_until_due(self) -> float:
+        return self._retries.seconds_until_due()
+
+    def warning(self) -> str | None:
+        """Describe the waiting records for /readyz. Any thread may call this."""
+        return self._retries.describe()
+
+    def note_success(self) -> None:
+        self._dead_in_a_row = 0
+
+    def retry_or_dead_letter(self, message: Message, step: Step, envelope: Envelope, error: Exception) -> None:
+        """Schedule the next try of an event whose handler has raised `error`, or send its dead letter if it has no try left."""
+        partition = (step.topic, step.partition)
+        delay = self._retries.schedule(partition, message, envelope.id, error)
+        outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
+        if isinstance(error, RetryLater):
+            log.warning("event %s of type %s is postponed by %r; %s", envelope.id, envelope.type, error, outlook)
+        else:
+            log.error("event %s of type %s has no effect; %s", envelope.id, envelope.type, outlook, exc_info=error)
+        if delay is None:
+            self.dead_letter(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
+
+    def dead_letter(self, message: Message, step: Step, reason: str) -> None:
+        """Send the dead letter, and then advance the position. A crash in between repeats the dead letter, but never loses it."""
+        if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
+            raise TooManyDeadLetters(
+                f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "
+                f"{step.topic}-{step.partition} offset {step.expected}: {reason}. "
+                "Consuming stopped until this process is restarted"
+            )
+        self._dead_letters.send(message, reason)
+        crash_points.reach("consumer.after-dead-letter-before-commit")
+        self._projection.store.skip(step)
+        self._dead_in_a_row += 1
+
+    def due_partitions(self) -> list[Partition]:
+        """Return the partitions whose waiting record should be tried again now."""
+        return self._retries.due()
+
+    def take(self, consumer: Consumer, partition: Partition) -> Message:
+        """Return the partition's waiting record for its next try."""
+        # Pause the partition first if it is not paused yet, because only the resume fetches the records after this one again.
+        self.update_pauses(consumer)
+        return self._retries.waiting.pop(partition).message
+
+    def update_pauses(self, consumer: Consumer) -> None:
+        """Pause the partitions in which a record waits for its retry, and resume the others at their positions."""
+        waiting = set(self._retries.waiting)
+        if newly_waiting := waiting - self.paused:
+            consumer.pause([TopicPartition(*partition) for partition in newly_waiting])
+        for partition in self.paused - waiting:
+            consumer.seek(TopicPartition(*partition, self._positions[partition]))
+            consumer.resume([TopicPartition(*partition)])
+            self._commits.add_urgent([partition])
+        self.paused = waiting
+
+    def resume_lost(self, consumer: Consumer) -> None:
+        """Resume the partitions that are no longer assigned, or librdkafka would keep them paused when they come back."""
+        if lost := self.paused - self._positions.keys():
+            self.paused -= lost
+            consumer.resume([TopicPartition(*partition) for partition in lost])
