@@ -5,19 +5,22 @@ creates a topic. Where Kafka fails with an exception, it answers UNKNOWN_SERVER_
 """
 
 import time
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
 import cramjam
 import pytest
+from confluent_kafka import Producer
 from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
 from tinykraft.testing import BrokerProcess
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tinykraft_wire.record.batch import MAGIC, BatchHeader, checksum, pack_header, read_header
+from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.compression import GZIP, LZ4, NONE, SNAPPY, ZSTD, compress
-from tinykraft_wire.record.records import iter_records
+from tinykraft_wire.record.records import Record, iter_records
 from tinykraft_wire.record.varint import write_varint
 
 from . import test_raw_answers
@@ -139,6 +142,35 @@ def test_a_header_does_not_hide_a_timestamp_beyond_the_limit(raw: Raw, led_topic
     for codec in CODECS:
         result = produce(raw, topic, timed(now, (0, DAY_MS, 0), 0, codec))
         assert (code(result), [error.batch_index for error in result.record_errors]) == ("INVALID_TIMESTAMP", [1])
+
+
+@pytest.mark.parametrize(("version", "refusal"), [(8, "INVALID_RECORD"), (12, "INVALID_TIMESTAMP")])
+def test_every_rejected_record_is_listed(raw: Raw, led_topic: MakeTopic, now: int, version: int, refusal: str) -> None:
+    topic = led_topic(len(CODECS), cleanup_policy="compact")
+    good = Record(0, now, b"k", None)
+    bad = Record(0, now, None, None) if refusal == "INVALID_RECORD" else Record(0, now * 1000, b"k", None)
+    batches = [build_batch([good, *[bad] * 3000, good], codec=codec) for codec in CODECS]
+    results = raw.ask(produce_request(topic, *batches), version).responses[0].partition_responses
+    assert [code(result) for result in results] == [refusal] * len(CODECS)
+    cause = "without key" if refusal == "INVALID_RECORD" else "is out of range"
+    for result in results:
+        assert [error.batch_index for error in result.record_errors] == list(range(1, 3001))
+        assert all(cause in error.batch_index_error_message for error in result.record_errors)
+
+
+@pytest.mark.parametrize(("codec", "count"), [("none", 150), ("zstd", 25_000)])
+def test_a_client_tells_every_rejected_record_from_a_valid_one(
+    target: Target, led_topic: MakeTopic, codec: str, count: int
+) -> None:
+    topic = led_topic(cleanup_policy="compact")
+    one_batch = {"linger.ms": 60_000, "batch.num.messages": count + 1, "batch.size": 2**24, "message.max.bytes": 2**24}
+    producer = Producer({"bootstrap.servers": target.bootstrap_servers, "compression.type": codec} | one_batch)
+    producer.list_topics(topic, timeout=30)
+    outcomes: Counter[tuple[bytes | None, str]] = Counter()
+    for key in [None] * count + [b"k"]:
+        producer.produce(topic, b"v", key, on_delivery=lambda error, message: outcomes.update([(message.key(), error.name())]))
+    assert producer.flush(30) == 0
+    assert outcomes == {(None, "INVALID_RECORD"): count, (b"k", "_INVALID_DIFFERENT_RECORD"): 1}
 
 
 def test_checked_batches_without_acks_survive_an_immediate_close(

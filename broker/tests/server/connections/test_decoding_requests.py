@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from tinykraft.clock.slices import STEPS_PER_TURN, finish
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
-from tinykraft.log.validation import QUICK_RECORDS_MAX, QUICK_STEPS, RECORD_ERRORS_MAX
+from tinykraft.log.validation import QUICK_RECORDS_MAX, QUICK_STEPS
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceResponse
@@ -123,11 +123,49 @@ def test_the_end_of_the_stream_is_not_read_before_the_append(node: Node) -> None
     assert node.partition("compacted").log.log_end_offset == MANY
 
 
-def test_rejection_counts_all_bad_records_and_lists_the_first_ones(node: Node) -> None:
+def test_rejection_counts_and_lists_all_bad_records(node: Node) -> None:
     refused, following = answers(producer(node, WITHOUT_KEYS, batch(b"v")), 2)
-    assert (refused.error_code, len(refused.record_errors)) == (ErrorCode.INVALID_RECORD, RECORD_ERRORS_MAX)
+    assert (refused.error_code, len(refused.record_errors)) == (ErrorCode.INVALID_RECORD, MANY)
     assert refused.error_message.startswith(f"{MANY} records were rejected")
     assert following.base_offset == 0
+
+
+def without_keys(node: Node, *counts: int) -> Client:
+    """A client that has sent one request, with this many records without a key for each partition of a compacted topic."""
+    node.topic("wide", len(counts), cleanup_policy="compact")
+    node.pass_time(1)
+    request = produce_request("wide", b"")
+    batches = [build_batch([(None, b"v")] * count, 1000) for count in counts]
+    request.topic_data[0].partition_data = [PartitionProduceData(index=index, records=sent) for index, sent in enumerate(batches)]
+    client = Client(node)
+    client.feed(frame(request, 9))
+    return client
+
+
+@pytest.mark.parametrize("count", [50, 200], ids=["at once", "in steps"])
+def test_the_partitions_of_a_request_share_the_bounds_of_its_list(
+    node: Node, monkeypatch: pytest.MonkeyPatch, count: int
+) -> None:
+    monkeypatch.setattr("tinykraft.server.producing.record_errors.RECORD_ERRORS_MAX", 2 * count + 3)
+    monkeypatch.setattr("tinykraft.server.producing.record_errors.MESSAGES_MAX", count + 1)
+    client = without_keys(node, count, count, count, 3)
+    node.until(lambda: bool(client.correlation_ids))
+    (response,) = client.answers((ProduceResponse, 9))
+    results = response.responses[0].partition_responses
+    assert [result.error_code for result in results] == [ErrorCode.INVALID_RECORD] * 4
+    assert [len(result.record_errors) for result in results] == [count, count, 0, 3]
+    assert ["too many to list" in result.error_message for result in results] == [False, False, True, False]
+    explained = [[error for error in result.record_errors if error.batch_index_error_message] for result in results]
+    assert [len(errors) for errors in explained] == [count, 1, 0, 0]
+
+
+def test_others_are_served_while_rejected_records_are_listed(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft.server.producing.record_errors.ERRORS_PER_STEP", 2)
+    slow = without_keys(node, 200)
+    responded: list[int] = []
+    node.clock.call_soon(lambda: responded.extend(slow.correlation_ids))
+    assert len(answers(slow)[0].record_errors) == 200
+    assert responded == [], "a hundred steps do not fit into the next iteration of the event loop"
 
 
 def test_rejection_with_acks_0_closes_the_connection(node: Node) -> None:
