@@ -22,6 +22,7 @@ from tinykraft.cli import main as cli
 from .conftest import Target
 from .consumer_members import Group, fresh_group  # noqa: F401 - the fixture group
 from .test_confluent_kafka import Member, eventually, poll_until, send
+from .test_groups_raw import commit_offsets
 
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 MakeTopic = Callable[..., str]
@@ -293,6 +294,20 @@ def test_consumer_groups_tool_resets_offsets_like_kafkas(target: Target, make_to
     rows = [line.split() for line in both("consumer-groups", target, "--describe", "--group", group) if topic in line]
     assert [",".join((topic, row[2], row[3])) for row in rows] == plan
     assert len(both("consumer-groups", target, "--describe", "--group", group, "--members")) == 1
+
+
+def test_consumer_groups_tool_takes_a_negative_offset_for_none(target: Target, make_topic: MakeTopic) -> None:
+    topic, group = make_topic(5), target.fresh("cli-negative")
+    commit_offsets(target, group, topic, [0, -1, -2, -1001, -(2**63)])
+    describe = ("--describe", "--group", group, "--verbose")
+    rows = [line.split()[2:7] for line in both("consumer-groups", target, *describe, about=topic)]
+    # Partition, leader epoch, committed offset, log end offset and lag.
+    assert rows == [["0", "0", "0", "0", "0"], *([str(index), "-", "-", "0", "-"] for index in range(1, 5))]
+    reset = ("--reset-offsets", "--group", group, "--all-topics", "--dry-run")
+    assert len(both("consumer-groups", target, *reset, "--to-earliest", about=topic)) == 5
+    for run in (ours, theirs):
+        shifted = run("consumer-groups", target, *reset, "--shift-by", "1")
+        assert "there is no current committed offset" in shifted.stdout + shifted.stderr
 
 
 def test_consumer_groups_tool_deletes_groups_and_offsets_like_kafkas(target: Target, make_topic: MakeTopic) -> None:

@@ -16,6 +16,7 @@ from tinykraft_cluster.values import Cluster, Partition, Position
 from .conftest import Target
 from .test_cli import output, theirs
 from .test_confluent_kafka import TIMEOUT_SECONDS, Member, eventually, poll_until, send
+from .test_groups_raw import commit_offsets
 
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 
@@ -58,6 +59,13 @@ def test_partitions_and_quorum_match_kafkas_tools(target: Target, make_topic: Ca
     assert found.quorum is not None
     assert re.findall(r"\d+", status) == [str(found.quorum.epoch)]
     assert found.alive == (found.controller,)
+
+
+def test_a_negative_offset_is_no_position_and_has_no_lag(target: Target, make_topic: Callable[..., str]) -> None:
+    topic, group = make_topic(3), target.fresh("negative")
+    commit_offsets(target, group, topic, [0, -1, -2])
+    positions = snapshot_of(target).groups[group].positions
+    assert [(position.partition, position.committed) for position in positions] == [(0, 0)]
 
 
 def test_group_positions_and_lag_match_kafkas_tool(target: Target, make_topic: Callable[..., str]) -> None:

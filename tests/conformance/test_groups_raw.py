@@ -28,6 +28,7 @@ from tinykraft_wire.protocol.messages.offset_delete import (
 )
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+from waiting import wait_until
 
 from .conftest import SESSION_TIMEOUT_MS, SHORT_SESSION_MS, Target
 from .raw import TIMEOUT_SECONDS, Raw
@@ -130,6 +131,19 @@ def is_loaded(raw: Raw, group: str) -> bool:
         return False
     everywhere = DescribeGroupsRequest(groups=[f"somewhere-{number}" for number in range(50)])
     return {described.error_code for described in raw.ask(everywhere, 5).groups} == {ErrorCode.NONE}
+
+
+def commit_offsets(target: Target, group: str, topic: str, offsets: list[int], *, version: int = 9, **options: Any) -> None:
+    """Commit one offset for each partition, with the leader epoch 0, as a client that is no member of the group."""
+    partitions = [
+        OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_leader_epoch=0)
+        for index, offset in enumerate(offsets)
+    ]
+    request = OffsetCommitRequest(group_id=group, topics=[OffsetCommitRequestTopic(name=topic, partitions=partitions)], **options)
+    with Raw(target) as raw:
+        wait_until(lambda: is_loaded(raw, group), "the group coordinator")
+        results = raw.ask(request, version).topics[0].partitions
+    assert [result.error_code for result in results] == [ErrorCode.NONE] * len(offsets)
 
 
 @pytest.fixture

@@ -54,17 +54,27 @@ def with_coordinator_retries(cluster: Cluster, group: str, ask: Callable[[], T])
 
 
 def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
-    def ask() -> dict[TopicPartition, Committed]:
+    """Return the offsets from which the group would continue. A partition whose commit is negative has none."""
+    return {partition: stored for partition, stored in all_commits(cluster, group).items() if stored is not None}
+
+
+def all_commits(cluster: Cluster, group: str) -> dict[TopicPartition, Committed | None]:
+    """Return every partition for which the group has committed, with None for a negative offset, as Kafka's admin client does.
+
+    A broker stores any number, such as librdkafka's OFFSET_BEGINNING (-2), but clients take a negative one for no offset.
+    """
+
+    def ask() -> dict[TopicPartition, Committed | None]:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])  # None: all topics.
         response = cluster.coordinator(group).ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
         result = response.groups[0]
         check(result.error_code, f"group '{group}'")
-        found = {}
+        found: dict[TopicPartition, Committed | None] = {}
         for topic in result.topics:
             for stored in topic.partitions:
                 check(stored.error_code, f"group '{group}', {topic.name}-{stored.partition_index}")
-                if stored.committed_offset != NO_OFFSET:
-                    found[topic.name, stored.partition_index] = Committed(stored.committed_offset, stored.committed_leader_epoch)
+                position = Committed(stored.committed_offset, stored.committed_leader_epoch)
+                found[topic.name, stored.partition_index] = position if position.offset >= 0 else None
         return found
 
     return with_coordinator_retries(cluster, group, ask)

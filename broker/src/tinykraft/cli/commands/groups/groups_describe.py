@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from tinykraft.cli.client.cluster import NO_LEADER, Cluster
-from tinykraft.cli.client.group_offsets import Committed, committed
+from tinykraft.cli.client.group_offsets import Committed, all_commits
 from tinykraft.cli.client.groups import DEAD, EMPTY, STABLE, Group, GroupMember
 from tinykraft.cli.client.offsets import LATEST, TopicPartition, list_offsets
 from tinykraft.cli.tables import print_table
@@ -42,7 +42,7 @@ def print_offsets(cluster: Cluster, group: Group, *, verbose: bool) -> None:
 
 def offset_rows(cluster: Cluster, group: Group) -> list[OffsetRow]:
     """Return the rows by member, those with the most partitions first, followed by the unassigned partitions."""
-    offsets = committed(cluster, group.group_id)
+    offsets = all_commits(cluster, group.group_id)
     owned = {partition for member in group.members for partition in member.partitions}
     ends = log_end_offsets(cluster, owned | offsets.keys())
     members = sorted((member for member in group.members if member.partitions), key=lambda member: -len(member.partitions))

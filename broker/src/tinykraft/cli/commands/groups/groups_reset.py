@@ -15,7 +15,7 @@ from tinykraft_wire.client.properties import BLANKS
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.group_offsets import commit, committed
+from tinykraft.cli.client.group_offsets import NO_OFFSET, all_commits, commit
 from tinykraft.cli.client.groups import DEAD, EMPTY, describe_group
 from tinykraft.cli.client.offsets import EARLIEST, LATEST, TopicPartition, list_offsets
 from tinykraft.cli.failures import UsageError
@@ -41,7 +41,7 @@ def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> 
     if state not in (EMPTY, DEAD):
         text = f"Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"{text} Stop its members first.")
-    current = {key: stored.offset for key, stored in committed(cluster, group).items()}
+    current = {key: NO_OFFSET if stored is None else stored.offset for key, stored in all_commits(cluster, group).items()}
     plan = plan_offsets(cluster, group, options, lambda: current)
     if options.execute:
         commit(cluster, group, plan)
