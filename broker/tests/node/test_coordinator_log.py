@@ -11,6 +11,7 @@ from tinykraft.node.broker import Broker
 from tinykraft.node.coordinator_log import READ_BYTES, NodeCoordinatorLog, offsets_topic
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.compression import NONE
 from tinykraft_wire.record.records import iter_records
 
 from .conftest import Machine
@@ -73,6 +74,20 @@ def test_the_topic_is_made_once_with_its_settings(machine: Machine) -> None:
     log.ensure_topic()
     machine.run()
     assert broker.metadata.image.topics[CONSUMER_OFFSETS] is topic
+
+
+def test_an_existing_topic_without_a_compression_type_is_kept_and_not_recompressed(machine: Machine) -> None:
+    broker = machine.start(compression_type="gzip")
+    services = broker.services
+    earlier = offsets_topic(services.config)._replace(settings={"cleanup.policy": "compact"})
+    NodeCoordinatorLog(earlier, services.config.node_id, services.metadata, services.replicas, services.controller).ensure_topic()
+    machine.run()
+    log = offsets_log(broker)
+    log.ensure_topic()
+    machine.run()
+    assert services.replicas.topic_configs[CONSUMER_OFFSETS].compression_type == "gzip"
+    assert append(log, (b"k", b"v")) is ErrorCode.NONE
+    assert [header.codec for header, _ in log.read_batches(0)] == [NONE]
 
 
 def test_topic_creation_is_retried_after_a_failure(machine: Machine) -> None:

@@ -41,13 +41,18 @@ class InternalTopic(NamedTuple):
 
 
 def offsets_topic(config: BrokerConfig) -> InternalTopic:
+    settings = {
+        "cleanup.policy": "compact",
+        "compression.type": "producer",
+        "segment.bytes": str(config.offsets_topic_segment_bytes),
+    }
     return InternalTopic(
         CONSUMER_OFFSETS,
         "group",
         "offsets.topic.replication.factor",
         config.offsets_topic_num_partitions,
         config.offsets_topic_replication_factor,
-        {"cleanup.policy": "compact", "segment.bytes": str(config.offsets_topic_segment_bytes)},
+        settings,
         config.value("offsets.commit.timeout.ms"),
     )
 
