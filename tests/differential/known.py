@@ -175,6 +175,16 @@ KNOWN = (
         reason="Our compaction leaves more of them, so clients would stall where they do not on Kafka (ADR 0030).",
     ),
     Known(
+        "A record from before 1970 is compacted.",
+        "It stops its partition's compaction, so deleted values stay readable.",
+        "Send no negative timestamps.",
+    ),
+    Known(
+        "A batch with too many rejected records gets its error without a list of them.",
+        "The list has no bound.",
+        reason="Clients then fail every record of the batch, and no ordinary request has so many (ADR 0170).",
+    ),
+    Known(
         "A batch that the broker compresses has the size that our codecs give it.",
         "It can be some bytes larger or smaller.",
         reason="No client can predict either size. Sequences cut no such batch.",
@@ -424,6 +434,16 @@ KNOWN = (
         "A group's `streams.*` settings are stored even outside the broker's bounds for them.",
         "They are refused.",
         reason="Streams groups are not served, so these settings have no effect (ADR 0056). Sequences do not send them.",
+    ),
+    Known(
+        "OffsetCommit's largest retention time keeps the offset.",
+        "It overflows, and the offset expires.",
+        "Send -1.",
+    ),
+    Known(
+        "`__share_group_state` ignores `log.retention.bytes`.",
+        "It applies.",
+        "Give that topic `retention.bytes=-1`.",
     ),
     Known(
         "Errors name their cause.",
