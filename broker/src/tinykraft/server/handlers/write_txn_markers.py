@@ -6,6 +6,7 @@ failed. A marker for `__consumer_offsets` goes through the group coordinator, wh
 offsets. Kafka's counterpart: ``KafkaApis.handleWriteTxnMarkersRequest``.
 """
 
+from collections.abc import Iterator
 from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -33,51 +34,74 @@ Codes = dict[int, dict[str, dict[int, ErrorCode]]]  # by producer id, topic and 
 
 
 def handle(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
-    steps = _write_all(request, context, broker)
+    steps = _MarkerWrites(request, context, broker).in_steps()
     count = sum(len(topic.partition_indexes) for marker in request.markers for topic in marker.topics)
     return finish(steps) if count <= PARTITIONS_AT_ONCE else steps  # a large request yields to the event loop between steps
 
 
-def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    codes: Codes = {}
-    allows = broker.authorizer.allows
-    is_allowed = allows(context, ALTER_CLUSTER, quiet=True) or allows(context, CLUSTER_ACTION)
-    left = 1  # the pending markers, plus one until the loop below ends
+class _MarkerWrites:
+    """Writes the markers of one request, and responds when each is replicated or has failed."""
 
-    def settled(of_topic: dict[int, ErrorCode], index: int, code: ErrorCode) -> None:
-        nonlocal left
-        left -= 1
-        of_topic[index] = code
-        if left == 0:
-            context.respond(finished())
+    def __init__(self, request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> None:
+        self._request = request
+        self._context = context
+        self._broker = broker
+        self._codes: Codes = {}
+        self._pending = 0  # The markers that were begun and have no result yet.
+        self._has_begun_all = False
 
-    def finished() -> WriteTxnMarkersResponse:
+    def in_steps(self) -> Steps[Reply]:
+        allows = self._broker.authorizer.allows
+        is_allowed = allows(self._context, ALTER_CLUSTER, quiet=True) or allows(self._context, CLUSTER_ACTION)
+        for count, (marker, topic, index) in enumerate(_markers_by_partition(self._request), 1):
+            if count % PARTITIONS_PER_STEP == 0:
+                yield
+            on_result = self._begin(marker.producer_id, topic, index)
+            if is_allowed:
+                _write(marker, topic, index, self._broker, on_result)
+            else:
+                on_result(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+        self._has_begun_all = True
+        return DEFERRED if self._pending else self._complete()
+
+    def _begin(self, producer_id: int, topic: str, index: int) -> OnResponse:
+        """Count a marker as pending, and return the callback for its result."""
+        self._pending += 1
+        topic_codes = self._codes.setdefault(producer_id, {}).setdefault(topic, {})
+        topic_codes[index] = ErrorCode.NONE  # The key is inserted now, so that the response keeps the order of the request.
+        return partial(self._record_result, topic_codes, index)
+
+    def _record_result(self, topic_codes: dict[int, ErrorCode], index: int, code: ErrorCode) -> None:
+        topic_codes[index] = code
+        self._pending -= 1
+        if self._has_begun_all and not self._pending:
+            self._context.respond(self._complete())
+
+    def _complete(self) -> WriteTxnMarkersResponse:
+        """Log a warning for each transaction that an operator has aborted, and return the response."""
         # Coordinators, also Apache Kafka's, have a client id that starts with "broker-". Any other sender is an operator.
-        if not (context.client_id or "").startswith("broker-"):
-            aborted = [codes.get(marker.producer_id, {}) for marker in request.markers if not marker.transaction_result]
-            written = ((name, index) for topics in aborted for name in topics for index, code in topics[name].items() if not code)
-            warn(of_abort(written))  # log the partitions in which a transaction was aborted by hand
-        return _response(codes)
+        is_from_coordinator = (self._context.client_id or "").startswith("broker-")
+        if not is_from_coordinator:
+            warn(of_abort(self._aborted_partitions()))
+        return _response(self._codes)
 
-    count = 0
+    def _aborted_partitions(self) -> Iterator[tuple[str, int]]:
+        """Yield the topic and partition of each abort marker that was written."""
+        aborts = [marker for marker in self._request.markers if not marker.transaction_result]
+        for abort in aborts:
+            for topic, topic_codes in self._codes.get(abort.producer_id, {}).items():
+                yield from ((topic, index) for index, code in topic_codes.items() if code == ErrorCode.NONE)
+
+
+def _markers_by_partition(request: WriteTxnMarkersRequest) -> Iterator[tuple[TxnMarker, str, int]]:
+    """Yield each marker with each topic and partition that it is for. A partition that it names twice is yielded once."""
     for sent in request.markers:
         marker = TxnMarker(
             sent.producer_id, sent.producer_epoch, sent.coordinator_epoch, sent.transaction_result, sent.transaction_version
         )
-        for name, index in dict.fromkeys((topic.name, index) for topic in sent.topics for index in topic.partition_indexes):
-            count += 1
-            if count % PARTITIONS_PER_STEP == 0:
-                yield
-            left += 1
-            of_topic = codes.setdefault(sent.producer_id, {}).setdefault(name, {})
-            # Insert the key now, so that the response keeps the order of the request.
-            of_topic[index] = ErrorCode.NONE
-            if is_allowed:
-                _write(marker, name, index, broker, partial(settled, of_topic, index))
-            else:
-                settled(of_topic, index, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-    left -= 1
-    return DEFERRED if left else finished()
+        partitions = dict.fromkeys((topic.name, index) for topic in sent.topics for index in topic.partition_indexes)
+        for topic, index in partitions:
+            yield marker, topic, index
 
 
 def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, respond: OnResponse) -> None:
