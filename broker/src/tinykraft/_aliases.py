@@ -129,6 +129,7 @@ ALIASES = {
     "tinykraft.transaction.decisions:OnAnswer": "tinykraft.transaction.decisions:OnResponse",
     "tinykraft.transaction.ports:Figures": "tinykraft.transaction.ports:TransactionMetrics",
     # Moved to another module, or retired.
+    "tinykraft.log.reader:TimestampOffset": "tinykraft.log.time_search:TimestampOffset",
     "tinykraft.cli.acl_options": "tinykraft.cli.commands.settings.acl_options",
     "tinykraft.cli.acls": "tinykraft.cli.commands.settings.acls",
     "tinykraft.cli.balancer": "tinykraft.cli.balancing.balancer",

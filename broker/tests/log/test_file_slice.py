@@ -14,6 +14,7 @@ from tinykraft.log.file_slice import FileSlice, StaleSlice
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.storage.port import ReadError
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import read_header
 
 from .disk import DIRECTORY, Config, Disk, append
 
@@ -100,3 +101,23 @@ def test_range_with_a_read_error_is_read_batch_by_batch() -> None:
     assert isinstance(log.slice(5, 10**6, 10), bytes)
     disk.storage.heal_reads()
     assert isinstance(log.slice(4, 10**6, 10), bytes)
+
+
+def test_headers_of_a_slice_do_not_depend_on_later_reads() -> None:
+    log = Disk().open()
+    for _ in range(30):
+        append(log)
+    earlier = sliced(log, 1)
+    assert sliced(log, 29).log_file is not earlier.log_file
+    assert [header.base_offset for header in log.headers_in_slice(earlier, 3, 10**6, 10)] == [1, 2]
+    assert read_header(sliced(log, 3).read()).base_offset == 3, "the position after the headers is cached with its segment"
+
+
+def test_a_batch_that_was_read_after_a_read_error_has_its_header() -> None:
+    log = Disk().open(Config(segment_bytes=10**6))
+    for _ in range(3):
+        append(log)
+    sliced(log, 1).failed(ReadError())
+    batch = log.slice(1, 10**6, 3)
+    assert isinstance(batch, bytes)
+    assert [header.base_offset for header in log.headers_in_slice(batch, 3, 10**6, 10)] == [1]

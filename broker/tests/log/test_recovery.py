@@ -16,7 +16,7 @@ from tinykraft.clock.simulated import WALL_START_MS
 from tinykraft.clock.slices import finish
 from tinykraft.log.file_names import LEADER_EPOCHS
 from tinykraft.log.partition_log import PartitionLog
-from tinykraft.log.reader import search
+from tinykraft.log.time_search import search
 from tinykraft_wire.protocol.errors import KafkaError
 
 from .disk import DIRECTORY, Config, Disk, append, headers, index_entries, records

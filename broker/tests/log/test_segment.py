@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from tinykraft.clock.simulated import WALL_START_MS
 from tinykraft.clock.slices import finish
 from tinykraft.log.file_names import DELETED
-from tinykraft.log.reader import search
 from tinykraft.log.segment import Segment
+from tinykraft.log.time_search import search
 from tinykraft_wire.record.batch import BatchHeader, patch, read_header
 
 from .disk import DIRECTORY, Disk, batch

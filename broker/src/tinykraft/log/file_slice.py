@@ -16,10 +16,10 @@ class StaleSlice(Exception):
 class FileSlice:
     """A byte range of a file that shrinks as it is sent. `on_unreadable(position, error)` is called after a read error."""
 
-    __slots__ = ("_file", "_length", "_on_unreadable", "_version", "position")
+    __slots__ = ("_length", "_on_unreadable", "_version", "log_file", "position")
 
     def __init__(self, file: LogFile, position: int, length: int, on_unreadable: Callable[[int, OSError], None]) -> None:
-        self._file = file
+        self.log_file = file
         self._version = file.version  # The file increments its version when it is truncated or deleted.
         self._length = length
         self._on_unreadable = on_unreadable
@@ -30,16 +30,16 @@ class FileSlice:
 
     def file(self) -> File:
         """Return the open file. Raises StaleSlice if it was truncated or deleted meanwhile."""
-        if self._file.version != self._version:
-            raise StaleSlice(f"{self._file.path} was truncated or deleted while it was being sent")
-        return self._file.get()
+        if self.log_file.version != self._version:
+            raise StaleSlice(f"{self.log_file.path} was truncated or deleted while it was being sent")
+        return self.log_file.get()
 
     def part(self, begin: int, end: int) -> "FileSlice":
         """Return a range of the same file, counted from this slice's start.
 
         Call this before the event loop runs again: a part of a stale slice would not be stale itself.
         """
-        return FileSlice(self._file, self.position + begin, end - begin, self._on_unreadable)
+        return FileSlice(self.log_file, self.position + begin, end - begin, self._on_unreadable)
 
     def sent(self, count: int) -> None:
         self.position += count
@@ -59,7 +59,7 @@ class FileSlice:
 
     def read_soon(self, count: int, done: OnDone) -> None:
         """Load the first `count` bytes into the page cache on a worker thread. Raises StaleSlice if the file has changed."""
-        self._file.storage.read_soon(self.file(), count, self.position, done)
+        self.log_file.storage.read_soon(self.file(), count, self.position, done)
 
     def failed(self, error: OSError) -> None:
         self._on_unreadable(self.position, error)

@@ -1,24 +1,22 @@
-"""Searches one log: for batches by offset, for records by timestamp, and for the aborted transactions in a range of offsets.
+"""Finds places in one log's segments: the batches from an offset, the segments for a timestamp, and aborted transactions.
 
 A slice is a byte range of whole batches in one segment file. The positions at which recent slices ended are cached, so a consumer
 that continues there needs no index lookup. `replication` decides what a reader may see, `local_log` handles disk errors, and
-`file_slice` reads the batches. This corresponds to Kafka's ``LocalLog.read`` and ``UnifiedLog.fetchOffsetByTimestamp``.
+`file_slice` reads the batches. `time_search` decodes them to find a timestamp. This corresponds to Kafka's ``LocalLog.read``.
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
+from tinykraft_wire.record.batch import BatchHeader, CorruptBatch, read_header
 
-from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import decompressed
-from tinykraft.log.file_slice import Batches, FileSlice
-from tinykraft.log.record_scan import list_records, timestamp_of
+from tinykraft.log.file_slice import Batches, FileSlice, StaleSlice
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
+from tinykraft.log.time_search import Search, search
 from tinykraft.log.transactions import AbortedTransaction
 
 ENDS_MAX = 16  # How many end positions of slices are cached.
@@ -34,16 +32,6 @@ class Readable(NamedTuple):
     segment_end_offset: int
 
 
-class TimestampOffset(NamedTuple):
-    timestamp: int
-    offset: int
-    leader_epoch: int
-
-
-# A generator that decodes batches which are already read, yielding to the event loop, and returns the record that it finds.
-Search = Steps[TimestampOffset | None]
-
-
 class LogReader:
     """Searches the log's live `segments`, and may raise OSError. `on_slice_failed` reports a slice's later read error."""
 
@@ -51,7 +39,7 @@ class LogReader:
         self._segments = segments
         self._on_slice_failed = on_slice_failed
         self._ends: dict[int, tuple[Segment, int]] = {}  # The cached ends of slices: next offset -> (segment, position).
-        self.sliced = range(0)  # The offsets of the last slice.
+        self.sliced = range(0)  # The offsets of the last slice, for its caller. No method here reads them.
 
     def forget(self) -> None:
         """Clear the cached positions, because segments were truncated, removed or replaced."""
@@ -104,11 +92,14 @@ class LogReader:
         return max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
 
     def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
-        """Return the first headers of the last slice, up to `end_offset` or a limit, and cache the position after them."""
-        segment, end = self._ends[self.sliced.stop]
+        """Return the first headers of a result of `slice`, up to `end_offset` or a limit, and cache the position after them."""
+        if not isinstance(batches, FileSlice):
+            return [read_header(batches)]  # After a read error, a slice is a single batch, whose end is already cached.
+        segment = self._segment_of(batches)
+        begin = batches.position
         headers: list[BatchHeader] = []
-        size, begin = 0, end - len(batches)
-        for _, header in scan_headers(segment.log, begin, end):
+        size = 0
+        for _, header in scan_headers(segment.log, begin, begin + len(batches)):
             if headers and size + header.size > max_bytes:
                 break
             headers.append(header)
@@ -119,6 +110,13 @@ class LogReader:
             raise CorruptBatch(f"{segment.log.path} has no batch at {begin}")
         self._cache_end(headers[-1].next_offset, segment, begin + size)
         return headers
+
+    def _segment_of(self, batches: FileSlice) -> Segment:
+        """Return the segment in whose file a slice lies. Raises StaleSlice if the log no longer has it."""
+        for segment in reversed(self._segments):  # Most consumers read the newest segment.
+            if segment.log is batches.log_file:
+                return segment
+        raise StaleSlice(f"{batches.log_file.path} is no longer a segment of its log")
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap `offsets`, ordered by their markers, which may be in later segments."""
@@ -193,37 +191,3 @@ class LogReader:
         best = max(self._segments, key=lambda segment: (segment.max_timestamp, -segment.base_offset))
         segments = [best] if best.max_timestamp >= 0 else []
         return search(segments, best.max_timestamp, offsets)
-
-
-def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Search:
-    """Read the batch that should have the first record in `offsets` at or after `timestamp`, and return the search in it.
-
-    If the log starts inside that batch, its matching records may all be deleted, so the next candidate is read as well.
-    """
-    batches = []
-    for header, batch in (found for segment in segments for found in segment.batches_since(timestamp, offsets.start)):
-        batches.append((header, batch))
-        if header.base_offset >= offsets.start:
-            break
-    return _first_record(batches, timestamp, offsets)
-
-
-def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offsets: range) -> Search:
-    """Decode the batches in steps, and return the first record in `offsets` at or after `timestamp`, or None."""
-    for header, batch in batches:
-        payload = yield from decompressed(batch, header)
-        for step, records in enumerate(list_records(payload, header)):
-            if step:
-                yield
-            for record in records:
-                record_timestamp = timestamp_of(header, record.timestamp_delta)
-                offset = header.base_offset + record.offset_delta
-                if record_timestamp >= timestamp and offset >= offsets.start:
-                    # Only the match is compared with the end, because a client can store records with wrong offsets before it.
-                    if offset >= offsets.stop:
-                        return None
-                    return TimestampOffset(record_timestamp, offset, header.partition_leader_epoch)
-        if header.base_offset in offsets and header.last_offset in offsets:
-            # The client overstated the max timestamp (docs/adr/0137). A consumer that starts here misses nothing.
-            return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)
-    return None

@@ -21,7 +21,7 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.slices import WorkPool
 from tinykraft.config.groups import OFFSET_RESET, GroupConfig
 from tinykraft.log.cached_reads import CachedReads
-from tinykraft.log.reader import Search
+from tinykraft.log.time_search import Search
 from tinykraft.replication.partition import Partition
 from tinykraft.share.partition import Demand, Found, Rules, SharePartition
 from tinykraft.share.ports import NO_STATE, UNSET, Persister, SharePartitionKey, ShareState

@@ -236,7 +236,7 @@ def test_searches_end_when_their_clients_leave(node: Node) -> None:
 def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.produce("t", b"v")
     with monkeypatch.context() as patched:
-        patched.setattr("tinykraft.log.reader.decompressed", None)  # calling it now raises a TypeError
+        patched.setattr("tinykraft.log.time_search.decompressed", None)  # calling it now raises a TypeError
         for _ in range(DECODING_REQUESTS_MAX):
             assert node.ask(list_offsets(0)).topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert found(node, 0) == (1000, 0, 0)

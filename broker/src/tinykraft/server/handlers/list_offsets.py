@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
 )
 
 from tinykraft.authorizer.port import DESCRIBE_TOPIC
-from tinykraft.log.reader import Search, TimestampOffset
+from tinykraft.log.time_search import Search, TimestampOffset
 from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, Partition
 from tinykraft.server.handler_support.repeats import without_repeats
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
