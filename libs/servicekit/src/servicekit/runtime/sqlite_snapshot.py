@@ -1,7 +1,14 @@
 """Takes a backup's snapshot of an SQLite database without importing Django (ADR 0047).
 
-The readers of all services must keep their snapshots open at once. Without Django, those that wait for their turn take little
-memory. `servicekit.upkeep.snapshots` takes the same snapshot with Django, and lets Django adopt this one.
+A snapshot is an open read transaction. So that those of all services show the same moment, `./board backup` starts one
+`manage.py dump_rows` for each service, and sends all of them these commands on standard input:
+
+1. `hold`: block the database's writers, and begin the read transaction (`_snapshot_with_writers_blocked`).
+2. `release`: let the writers continue. If any service was too slow, the backup starts again with `hold`.
+3. A command that reads the rows, to one service at a time. Only this needs Django, so the waiting processes take little memory.
+
+`snapshot_orders` reads and answers the first two commands. `servicekit.upkeep.snapshots` then gives the connection to Django, and
+takes the same snapshot of other databases.
 """
 
 import os
@@ -11,6 +18,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 from urllib.parse import unquote
@@ -20,31 +28,42 @@ from tinykraft_wire.client.file_lock import lock_file
 from servicekit.runtime import snapshot_orders
 
 URL_PREFIX = "sqlite:///"
-WAIT_SECONDS = 10  # For the writers' queue, and for SQLite's own lock. After it, the backup tries again.
+WAIT_SECONDS = 10  # For the writers' file lock, and for SQLite's own lock. After it, the backup tries again.
 
 
 @dataclass(frozen=True)
 class Snapshot:
     database: sqlite3.Connection  # Its open read transaction is the snapshot.
-    next_order: str  # The backup's first order that needs Django.
+    next_order: str  # The backup's first command that reads the rows. It is no longer on standard input.
 
 
 def take_and_wait() -> Snapshot | None:
-    """Follow the backup's orders until it wants the rows. Return None at once unless DATABASE_URL names an SQLite file.
+    """Take a snapshot when the backup asks for one, and return it when the backup wants the rows.
 
+    It returns None at once unless DATABASE_URL names an SQLite file.
     Call it in the main thread. It exits the process with SQLite's message if the database cannot be read.
     """
-    url = os.environ.get("DATABASE_URL", "")
-    path = Path(unquote(url.removeprefix(URL_PREFIX)))
-    if not url.startswith(URL_PREFIX) or not path.is_file():
+    path = _database_path()
+    if path is None:
         return None
     try:
         database = _connect(path)
-        migrations_table = database.execute("SELECT name FROM sqlite_master WHERE name = 'django_migrations'").fetchall()
-        next_order = snapshot_orders.follow(lambda: _holding(database, path), is_migrated=bool(migrations_table))
+        on_hold = partial(_snapshot_with_writers_blocked, database, path)
+        next_command = snapshot_orders.follow(on_hold, is_migrated=_is_migrated(database))
     except sqlite3.Error as error:
         sys.exit(str(error))
-    return Snapshot(database, next_order)
+    return Snapshot(database, next_command)
+
+
+def _database_path() -> Path | None:
+    """Return the file that DATABASE_URL names, or None if that is no existing SQLite database."""
+    url = os.environ.get("DATABASE_URL", "")
+    path = Path(unquote(url.removeprefix(URL_PREFIX)))
+    return path if url.startswith(URL_PREFIX) and path.is_file() else None
+
+
+def _is_migrated(database: sqlite3.Connection) -> bool:
+    return bool(database.execute("SELECT name FROM sqlite_master WHERE name = 'django_migrations'").fetchall())
 
 
 def _connect(path: Path) -> sqlite3.Connection:
@@ -57,12 +76,11 @@ def _connect(path: Path) -> sqlite3.Connection:
 
 
 @contextmanager
-def _holding(database: sqlite3.Connection, path: Path) -> Iterator[None]:
+def _snapshot_with_writers_blocked(database: sqlite3.Connection, path: Path) -> Iterator[None]:
+    """Block the writers during the `with` block, and begin a snapshot that outlasts it. Raises Busy if they keep the lock."""
     database.rollback()  # Ends the snapshot of an earlier attempt.
     try:
-        # `gate` writes nothing, and closing it releases its lock.
-        with _turn_among_writers(path), closing(_connect(path)) as gate:
-            gate.execute("BEGIN IMMEDIATE")
+        with _writers_file_lock(path), _sqlite_write_lock(path):
             database.execute("BEGIN")
             database.execute("SELECT count(*) FROM sqlite_master").fetchall()  # A snapshot begins only with the first read.
             yield
@@ -73,15 +91,26 @@ def _holding(database: sqlite3.Connection, path: Path) -> Iterator[None]:
 
 
 @contextmanager
-def _turn_among_writers(path: Path) -> Iterator[None]:
-    """Wait in the queue of `db.sqlite_lock`, whose writers would otherwise keep overtaking. Raises Busy after WAIT_SECONDS."""
+def _sqlite_write_lock(path: Path) -> Iterator[None]:
+    """Hold SQLite's own write lock, in a second connection that writes nothing. Closing that connection releases the lock."""
+    with closing(_connect(path)) as lock_holder:
+        lock_holder.execute("BEGIN IMMEDIATE")
+        yield
+
+
+@contextmanager
+def _writers_file_lock(path: Path) -> Iterator[None]:
+    """Hold the file lock for which the service's writers queue (`db.sqlite_lock`). Raises Busy after WAIT_SECONDS.
+
+    SQLite grants its own lock in no order, so without this one, busy writers could starve the backup.
+    """
 
     def give_up(*_: object) -> NoReturn:
         raise snapshot_orders.Busy
 
     signal.signal(signal.SIGALRM, give_up)  # `flock` has no timeout, but a signal interrupts it.
     with ExitStack() as until_done:
-        with suppress(OSError):  # Without the queue, as on a full disk, SQLite's own lock still applies.
+        with suppress(OSError):  # Without the lock file, as on a full disk, SQLite's own lock still applies.
             file = until_done.enter_context(path.with_name(f"{path.name}-turn").open("a"))
             signal.alarm(WAIT_SECONDS)
             try:
