@@ -156,6 +156,7 @@ ALIASES = {
     "board_web.live.update_counter:UpdateCounter.no_more": "disconnect",
     "board_web.live.update_counter:heard": "board_web.live.update_counter:updates",
     "board_web.markup.markdown:REMEMBERED_BYTES": "board_web.markup.markdown:CACHE_BYTES",
+    "board_web.markup.rewriting:as_quotation": "board_web.markup.elements:as_quotation",
     "board_web.memoize:remembered": "board_web.memoize:memoized",
     "board_web.moderation.models:COPY_KEPT": "board_web.moderation.models:COPY_RETENTION",
     "board_web.moderation.removals:TURN_SECONDS": "board_web.moderation.removals:ROUND_SECONDS",

@@ -6,7 +6,8 @@
 import re
 from textwrap import indent
 
-from board_web.markup.rewriting import EVERYTHING, Escape, as_quotation, rewrite
+from board_web.markup.elements import as_quotation
+from board_web.markup.rewriting import EVERYTHING, Escape, rewrite
 
 _WORD_JOINER = "\u2060"
 _USUAL_MARKS = re.compile(

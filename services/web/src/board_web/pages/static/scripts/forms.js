@@ -61,7 +61,7 @@ addEventListener("click", (event) => {
   composer.scrollIntoView({ block: "nearest" });
 });
 
-// How many characters of the text precede a point, counted as in markup/rewriting.py: no white space, and one for a picture or rule.
+// How many characters of the text precede a point, counted as in markup/selection.py: no white space, and one for a picture or rule.
 function countBefore(text, node, offset) {
   const range = new Range();
   range.selectNodeContents(text);
