@@ -84,6 +84,7 @@ ALIASES = {
     "tinykraft.replication.gathering:GATHER_BYTES": "tinykraft.replication.group_commit:LINGER_BYTES",
     "tinykraft.replication.gathering:GATHER_MS": "tinykraft.replication.group_commit:LINGER_MS",
     "tinykraft.replication.gathering:Gatherer": "tinykraft.replication.group_commit:GroupCommit",
+    "tinykraft.replication.lull": "tinykraft.replication.long_polls",
     "tinykraft.replication.manager:ReplicaManager.figures": "metrics",
     "tinykraft.replication.partition:Partition.answer_deletions": "complete_deletions",
     "tinykraft.replication.partition:Partition.answer_produces": "complete_produces",
@@ -130,6 +131,8 @@ ALIASES = {
     "tinykraft.transaction.ports:Figures": "tinykraft.transaction.ports:TransactionMetrics",
     # Moved to another module, or retired.
     "tinykraft.log.reader:TimestampOffset": "tinykraft.log.time_search:TimestampOffset",
+    "tinykraft.replication.lull:Lull": "tinykraft._retired:Lull",
+    "tinykraft.replication.lull:QUIET_AFTER_MS": "tinykraft.replication.idle:IDLE_AFTER_MS",
     "tinykraft.cli.acl_options": "tinykraft.cli.commands.settings.acl_options",
     "tinykraft.cli.acls": "tinykraft.cli.commands.settings.acls",
     "tinykraft.cli.balancer": "tinykraft.cli.balancing.balancer",

@@ -21,7 +21,10 @@ from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.segment import Segment
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
+from tinykraft.replication.idle import IdleDetector
+from tinykraft.replication.long_polls import LongPolls
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
 from tinykraft.server.connections.connection import Connection
@@ -50,6 +53,35 @@ class NodeOffsetsLog(NodeCoordinatorLog):
         self, config: BrokerConfig, clock: Clock, metadata: MetadataPublisher, replicas: ReplicaManager, controller: Controller
     ) -> None:
         super().__init__(offsets_topic(config), config.node_id, metadata, replicas, controller)
+
+
+class Lull(LongPolls):
+    """`LongPolls` with an `IdleDetector` of its own, and one switch for both."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._idle = IdleDetector(clock)
+        super().__init__(clock, self._idle)
+
+    @property
+    def is_on(self) -> bool:
+        return self._idle.is_on
+
+    @is_on.setter
+    def is_on(self, is_on: bool) -> None:
+        self._idle.is_on = is_on
+
+    @property
+    def is_quiet(self) -> bool:
+        return self._idle.is_idle
+
+    def disturb(self) -> None:
+        self._idle.note_activity()
+        self.metadata_changed()
+
+    def appended(self, topic: str) -> None:
+        self._idle.note_activity()
+        if topic == CONSUMER_OFFSETS:
+            self.group_changed()
 
 
 def topic_id_of(image: MetadataImage, name: str) -> UUID | None:

@@ -44,7 +44,7 @@ class Monitor:
         return page_of(self._broker, self._loop_delay, self._started_ms).text()
 
     def _schedule(self) -> None:
-        is_quiet = self._broker.config.is_broker and self._broker.services.replicas.lull.is_quiet  # The broker is idle.
+        is_quiet = self._broker.config.is_broker and self._broker.services.replicas.idle.is_idle
         due_ms = next_tick_ms(self._clock, QUIET_SAMPLE_MS) if is_quiet else self._clock.monotonic_ms() + SAMPLE_MS
         self._timer = self._clock.call_at(due_ms, lambda: self._sample(due_ms))
 

@@ -87,8 +87,9 @@ async def serve(
             broker.abandon(str(error))
             raise StartError(str(error)) from error
         if config.is_broker:
-            lull = broker.services.replicas.lull
-            lull.is_on, broker.driver.is_idle = short_waits, lambda: lull.is_quiet
+            replicas = broker.services.replicas
+            replicas.idle.is_on = replicas.long_polls.is_on = short_waits
+            broker.driver.is_idle = lambda: replicas.idle.is_idle
         start_monitor()
         await stop.wait()
         if not fatal:

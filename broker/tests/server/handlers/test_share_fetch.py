@@ -207,9 +207,10 @@ def test_nothing_is_acquired_until_min_bytes_are_there(node: Node) -> None:
     assert acquired(patient.woken()) == [(1, 2, 1)]
 
 
-def test_only_a_wait_without_min_bytes_is_shortened_in_a_lull(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_wait_without_min_bytes_is_shortened_on_an_idle_broker(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     patient, other, shortened = Member(node), Member(node, "b"), []
-    monkeypatch.setattr(type(node.services.replicas.lull), "aligned_ms", lambda _, wait_ms: shortened.append(wait_ms) or wait_ms)
+    long_polls = node.services.replicas.long_polls
+    monkeypatch.setattr(type(long_polls), "aligned_ms", lambda _, wait_ms: shortened.append(wait_ms) or wait_ms)
     patient.wait(min_bytes=2000)
     assert not shortened
     other.wait()

@@ -212,7 +212,7 @@ class PendingFetch:
         if self._timer is None:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
             if self._min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
-                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)  # may shorten it
+                wait_ms = self._broker.replicas.long_polls.join(wait_ms, self._finish)  # may shorten it
             self._timer = self._context.timer or LazyTimer(self._broker.clock)
             self._timer.set(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.try_complete, self._finish)
@@ -239,7 +239,7 @@ class PendingFetch:
         self._context.abandon = None
         self._reader.leave()
         if self._timer is not None:
-            self._broker.replicas.lull.leave(self._finish)
+            self._broker.replicas.long_polls.leave(self._finish)
             self._timer.cancel()
             self._timer = None
 

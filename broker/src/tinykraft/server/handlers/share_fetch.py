@@ -111,7 +111,7 @@ class PendingShareFetch:
         self._is_strict: bool = broker.config.value("request.strict.enable")
         wait_ms = min(request.max_wait_ms, MAX_WAIT_MS)
         if request.min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
-            wait_ms = broker.replicas.lull.aligned_ms(wait_ms)
+            wait_ms = broker.replicas.long_polls.aligned_ms(wait_ms)
         self._deadline_ms = broker.clock.monotonic_ms() + wait_ms
         self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
         self._acknowledged: Outcomes = {}
