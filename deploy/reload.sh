@@ -6,6 +6,9 @@
 set -eu
 cd "$(dirname "$0")/.."
 
+# With the containerd image store, an attestation gives each build a new image id. Compose before 5.4 then replaces the brokers.
+export BUILDX_NO_DEFAULT_ATTESTATIONS=1
+
 MARK='# deploy/reload.sh'
 OVERRIDE=docker-compose.override.yml
 EMPTY_OVERRIDE='services: {}  # For your own changes. COMPOSE_FILE in .env names this file, so it must exist.'
@@ -49,6 +52,16 @@ require_own_board() {
     fi
 }
 
+# Before Docker Engine 28, a machine on the same network segment can reach a port that is published on 127.0.0.1.
+warn_about_old_engine() {
+    version=$(docker version --format '{{.Server.Version}}' 2>/dev/null || true)
+    major=${version%%[!0-9]*}
+    if [ -n "$major" ] && [ "$major" -lt 28 ]; then
+        echo "reload.sh: warning: with Docker Engine $version, machines on your local network may reach the debug pages, the console" \
+            "and the brokers. Upgrade to version 28 or newer, or use only a network that you trust" >&2
+    fi
+}
+
 # With COMPOSE_FILE, Compose does not look for an override file. So one is always named, and counts even if you write it later.
 override_file() {
     for name in compose.override.yml compose.override.yaml $OVERRIDE docker-compose.override.yaml; do
@@ -88,10 +101,12 @@ case "$*" in
         if grep -qsF "$MARK" .env; then
             override_file >/dev/null  # Compose fails if the empty one was deleted.
         fi
+        warn_about_old_engine
         require_own_board
         remove_mode
         add_mode
         docker compose up --build --wait
+        warn_about_old_engine  # Again, because the build's output has pushed it off the screen.
         echo "Saved files are live now. Tracebacks: docker compose logs -f. To end this mode: sh deploy/reload.sh off"
         ;;
     off)

@@ -17,7 +17,8 @@ DOCKER = """\
 case $2 in
     config) exec "{real}" "$@" ;;
     exec) cat exec-output ;;
-    *) echo "$*" >>commands ;;
+    --format) cat engine-version ;;
+    *) echo "$*" >>commands; echo "$BUILDX_NO_DEFAULT_ATTESTATIONS" >>no-attestations ;;
 esac
 """
 OVERRIDE = "docker-compose.override.yml"
@@ -90,3 +91,20 @@ def test_a_mode_that_the_next_command_would_lose_is_refused(clone: Path) -> None
         in shell(clone, "COMPOSE_FILE=docker-compose.yml:docker-compose.dev.yml docker compose config").stderr
     )
     assert "would win over .env" in shell(clone, "COMPOSE_FILE=docker-compose.yml sh deploy/reload.sh").stderr
+
+
+def test_no_build_gets_an_attestation_that_would_replace_the_brokers(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("BUILDX_NO_DEFAULT_ATTESTATIONS", raising=False)
+    assert shell(clone, "sh deploy/reload.sh && sh deploy/reload.sh off").returncode == 0
+    assert (clone / "no-attestations").read_text().splitlines() == ["1", "1", "1"]
+
+
+@pytest.mark.parametrize(("version", "warns"), [("20.10.24+dfsg1", True), ("27.5.1", True), ("28.0.0", False), ("dev", False)])
+def test_an_engine_whose_loopback_ports_are_not_private_gets_a_warning(clone: Path, version: str, warns: bool) -> None:
+    (clone / "engine-version").write_text(version)
+    done = shell(clone, "sh deploy/reload.sh")
+    assert done.returncode == 0
+    if warns:
+        assert f"with Docker Engine {version}, machines on your local network may reach" in done.stderr
+    else:
+        assert done.stderr == ""
