@@ -1,5 +1,5 @@
-# Part of docker-compose.yml: whether the brokers' image may be pulled. Ours never is; one that BROKER_IMAGE names is when it is missing.
-# A file of its own, because Compose can choose between two values by a variable only through `extends`.
+# For your own Compose files to extend: whether the brokers' image may be pulled. The file of release 1.0.0 does so.
+# Ours never is; one that BROKER_IMAGE names is when it is missing.
 services:
   broker:
     pull_policy: never

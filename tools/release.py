@@ -34,6 +34,7 @@ VERSION_PLACES = {
     "*pyproject.toml": r'^version = "',
     "*/src/*/__init__.py": r'^__version__ = "',
     "deploy/helm/board/Chart.yaml": r"^(?:version|appVersion): ",
+    "docker-compose.yml": r'tags: \["board[^/]*/[\w-]+:',
     "deploy/compose/*.yml": r'tags: \["board[^/]*/[\w-]+:',
 }
 # Each of these files has a tuple RELEASES with one name on each line, oldest first.

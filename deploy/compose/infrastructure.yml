@@ -1,5 +1,6 @@
 # The details of the brokers, stores and tools in docker-compose.yml. Nothing here may depend on the services' code or on their
 # list, because Compose would then replace brokers and stores whenever a service changes.
+# docker-compose.yml repeats each `depends_on`, because Compose 2.32 does not pass it on through `extends`.
 
 # By default a log is never rotated, and the logs share the disk with all data. Both Docker and Podman have this driver.
 x-logging: &logging
@@ -57,13 +58,22 @@ x-node: &node
   stop_grace_period: 15s
 
 services:
-  kafka-node:
-    <<: *node
-    extends: { file: ../../docker-compose.pull.yml, service: "broker${BROKER_IMAGE:+-from-a-registry}" }
+  # Our image is never pulled, and one that BROKER_IMAGE names is pulled when it is missing. These are two entries, because
+  # Compose can choose between two values by a variable only through `extends`.
+  broker: &broker
+    <<: [*node, *ours]
     environment: *broker-tuning
     healthcheck:
       <<: *health
       test: [CMD, sh, /secrets/brokers/scripts/probe.sh, bash, /secrets/brokers/scripts/listens.sh, "19092"]
+
+  broker-from-a-registry:
+    <<: *broker
+    pull_policy: missing
+
+  # Either of the two, for a further broker in your override file.
+  kafka-node:
+    extends: { service: "broker${BROKER_IMAGE:+-from-a-registry}" }
 
   spare-node:
     <<: [*node, *ours]

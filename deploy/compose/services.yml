@@ -1,19 +1,38 @@
 # Written by `./board compose` from the table [tool.board] of each service's pyproject.toml. Do not edit it.
-# docker-compose.yml extends these containers. Change one in docker-compose.override.yml.
+# These are the services' containers without their ports, for your override file to extend. docker-compose.yml does not use
+# this file, because Compose would read all of it for every container (ADR 0168).
 
 x-conditions:
   - &healthy { condition: service_healthy }
   - &started { condition: service_started }
   - &completed { condition: service_completed_successfully }
 
+x-health: &health { interval: 3s, timeout: 65m, retries: 40, start_period: 60s }
+
+x-roles:
+  - &server { extends: { file: roles.yml, service: server } }
+  - &worker { extends: { file: roles.yml, service: worker } }
+
 services:
   web-keys:
-    extends: { file: roles.yml, service: pages-keys }
+    extends: { file: base.yml, service: service }
+    entrypoint: [sh, -ec]
+    command: [/opt/board/scripts/keys.sh]
     image: board${BOARD_NUMBER:-}/web
     build: { context: ../.., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.1.0"] }
-    environment:
+    environment: &pages-environment
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
+      # Only web and the commands get the keys that sign tokens and cookies, and the login for a bucket in BOARD_UPLOADS.
+      TOKEN_PRIVATE_KEY_FILE: /keys/private/private.pem
+      DJANGO_SECRET_KEY_FILE: /keys/private/secret
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_SESSION_TOKEN:
+      AWS_ENDPOINT_URL:
+      AWS_DEFAULT_REGION:
+      AWS_REQUEST_CHECKSUM_CALCULATION:
+      AWS_RESPONSE_CHECKSUM_VALIDATION:
     volumes:
       - public-keys:/keys/public
       - private-keys:/keys/private
@@ -24,11 +43,11 @@ services:
     depends_on: { secrets: *healthy }
 
   web-migrate:
-    extends: { file: roles.yml, service: pages-migrate }
+    extends: { file: base.yml, service: service }
+    command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/web
     environment:
-      DATABASE_URL: postgresql://web@postgres:5432/web
-      PGPASSFILE: /passwords/web/pgpass
+      <<: *pages-environment
     volumes:
       - public-keys:/keys/public
       - private-keys:/keys/private
@@ -37,11 +56,16 @@ services:
     depends_on: { secrets: *healthy, databases: *completed, web-keys: *completed }
 
   web:
-    extends: { file: roles.yml, service: pages-server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/web
     environment:
-      DATABASE_URL: postgresql://web@postgres:5432/web
-      PGPASSFILE: /passwords/web/pgpass
+      <<: *pages-environment
+      # The mail server's address has a password, so no other service gets it.
+      BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
+      BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
+      # The pages start drills through the container `drills`. It writes the token only while drills are on.
+      BOARD_CONTROL_URL: http://drills:8016
+      BOARD_CONTROL_TOKEN_FILE: /data/run/control-token
     volumes:
       - public-keys:/keys/public
       - private-keys:/keys/private
@@ -51,11 +75,13 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 
   web-worker:
-    extends: { file: roles.yml, service: pages-worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/web
     environment:
-      DATABASE_URL: postgresql://web@postgres:5432/web
-      PGPASSFILE: /passwords/web/pgpass
+      <<: *pages-environment
+      # The mail server's address has a password, so no other service gets it.
+      BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
+      BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
     volumes:
       - public-keys:/keys/public
       - private-keys:/keys/private
@@ -65,7 +91,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 
   article-migrate:
-    extends: { file: roles.yml, service: migrate }
+    extends: { file: base.yml, service: service }
+    command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/article
     build: { context: ../.., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.1.0"] }
     environment:
@@ -78,7 +105,7 @@ services:
     depends_on: { secrets: *healthy, databases: *completed }
 
   article:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/article
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
@@ -90,7 +117,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
 
   article-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/article
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
@@ -102,7 +129,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
 
   comment-migrate:
-    extends: { file: roles.yml, service: migrate }
+    extends: { file: base.yml, service: service }
+    command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/comment
     build: { context: ../.., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.1.0"] }
     environment:
@@ -115,7 +143,7 @@ services:
     depends_on: { secrets: *healthy, databases: *completed }
 
   comment:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/comment
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
@@ -127,7 +155,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
 
   comment-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/comment
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
@@ -139,7 +167,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
 
   popular:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/popular
     build: { context: ../.., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.1.0"] }
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
@@ -150,7 +178,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
 
   popular-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/popular
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     volumes:
@@ -160,7 +188,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
 
   popular-jobs:
-    extends: { file: roles.yml, service: jobs }
+    <<: *worker
+    command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]
     image: board${BOARD_NUMBER:-}/popular
     volumes:
       - public-keys:/keys/public:ro
@@ -168,7 +197,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started, republish: *completed }
 
   read-view:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/read-view
     build: { context: ../.., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.1.0"] }
     volumes:
@@ -177,7 +206,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
 
   read-view-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/read-view
     volumes:
       - public-keys:/keys/public:ro
@@ -185,7 +214,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
 
   read-view-jobs:
-    extends: { file: roles.yml, service: jobs }
+    <<: *worker
+    command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]
     image: board${BOARD_NUMBER:-}/read-view
     volumes:
       - public-keys:/keys/public:ro
@@ -193,7 +223,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started, republish: *completed }
 
   search-migrate:
-    extends: { file: roles.yml, service: migrate }
+    extends: { file: base.yml, service: service }
+    command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/search
     build: { context: ../.., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.1.0"] }
     environment:
@@ -206,7 +237,7 @@ services:
     depends_on: { secrets: *healthy, databases: *completed }
 
   search:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/search
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
@@ -218,7 +249,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
 
   search-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/search
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
@@ -230,7 +261,8 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
 
   notification-migrate:
-    extends: { file: roles.yml, service: migrate }
+    extends: { file: base.yml, service: service }
+    command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/notification
     build: { context: ../.., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.1.0"] }
     environment:
@@ -243,7 +275,7 @@ services:
     depends_on: { secrets: *healthy, databases: *completed }
 
   notification:
-    extends: { file: roles.yml, service: server }
+    <<: *server
     image: board${BOARD_NUMBER:-}/notification
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
@@ -255,7 +287,7 @@ services:
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
 
   notification-worker:
-    extends: { file: roles.yml, service: worker }
+    <<: *worker
     image: board${BOARD_NUMBER:-}/notification
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
@@ -269,12 +301,13 @@ services:
   # Writes the certificates and passwords into a volume for each recipient. Brokers and Valkey are replaced together with this
   # container, so it has no service's code, and knows only the built-in services.
   secrets:
-    extends: { file: roles.yml, service: long-running }
+    extends: { file: base.yml, service: ours }
     build: { context: ../.., target: secrets }
     image: board${BOARD_NUMBER:-}/secrets
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/secrets.sh]
     init: true
+    restart: unless-stopped
     environment:
       BOARD_SECURE: ${BOARD_SECURE:-}
       BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
@@ -294,24 +327,34 @@ services:
       - notification-client:/secrets/services/notification
     depends_on: { board-scripts: *completed }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -e, /tmp/written]
 
   # Sets the ACLs, and writes the logins of added services into their volumes.
-  acls:
-    extends: { file: roles.yml, service: kafka-setup }
+  acls: &kafka-setup
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/topics
+    # Only root can write into a new volume.
+    user: root
+    entrypoint: [sh, -ec]
     command: [/opt/board/scripts/acls.sh]
-    volumes: []
+    environment:
+      BOARD_COMMAND: docker compose run --rm board
+      BOARD_PARTITIONS: ${BOARD_PARTITIONS:-}
+      BOARD_RECOVER_PARTITIONS: ${BOARD_RECOVER_PARTITIONS:-}
+    volumes:
+      - admin-secrets:/secrets:ro
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 
+  # Creates the topics, and exits.
   topics:
-    extends: { file: roles.yml, service: kafka-setup }
+    <<: *kafka-setup
     build: { context: ../.., target: topics }
     command: [/opt/board/scripts/topics.sh]
-    volumes: []
-    depends_on: { acls: *completed }
+    depends_on: { acls: *completed, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 
   databases:
-    extends: { file: roles.yml, service: logged }
+    extends: { file: base.yml, service: logged }
     image: postgres:17
     entrypoint: [sh, -ec]
     command: [sh /run/postgresql/scripts/databases.sh web article comment search notification]
@@ -330,10 +373,25 @@ services:
   # Runs the commands of ./board. Its profile keeps `up` from starting it. It has no `depends_on`, because with one, `run` would
   # start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
   board:
-    extends: { file: roles.yml, service: command }
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli]
     command: [--help]
+    environment: &commands-environment
+      BOARD_IN_COMPOSE: "1"
+      BOARD_COMMAND: docker compose run --rm board
+      # Only web and the commands get the keys that sign tokens and cookies, and the login for a bucket in BOARD_UPLOADS.
+      TOKEN_PRIVATE_KEY_FILE: /keys/private/private.pem
+      DJANGO_SECRET_KEY_FILE: /keys/private/secret
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_SESSION_TOKEN:
+      AWS_ENDPOINT_URL:
+      AWS_DEFAULT_REGION:
+      AWS_REQUEST_CHECKSUM_CALCULATION:
+      AWS_RESPONSE_CHECKSUM_VALIDATION:
     volumes: &commands-volumes
       - data:/data
       - ledger:/data/ledger
@@ -353,10 +411,13 @@ services:
 
   # Unlike `board`, it may write the keys. It needs databases that nothing has migrated.
   restore:
-    extends: { file: roles.yml, service: command }
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli, restore]
     command: ["-"]
+    environment: *commands-environment
     volumes:
       - data:/data
       - public-keys:/keys/public
@@ -370,9 +431,12 @@ services:
 
   # Sends restored data to Kafka. `up --wait` fails if a container exits that nothing depends on, so the jobs depend on this one.
   republish:
-    extends: { file: roles.yml, service: command }
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/republish.sh]
+    environment: *commands-environment
     volumes:
       - data:/data
       - public-keys:/keys/public:ro
@@ -401,23 +465,33 @@ services:
 
   # Periodically erases deleted data from all files.
   purge:
-    extends: { file: roles.yml, service: long-running-command }
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
+    restart: unless-stopped
     entrypoint: [python3, -m, board_cli, purge]
     command: [--watch]
     environment:
+      <<: *commands-environment
       BOARD_PURGE_SECONDS: ${BOARD_PURGE_SECONDS:-}
       BOARD_PURGE_LOCK_SECONDS: ${BOARD_PURGE_LOCK_SECONDS:-}
     volumes: *commands-volumes
     depends_on: { republish: *completed }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -s, /data/purge/schedule.json]
 
   # Runs the drills (failure experiments) that the pages start. Where drills are off, it only sleeps.
   drills:
-    extends: { file: roles.yml, service: long-running-command }
+    extends: { file: base.yml, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
+    restart: unless-stopped
     entrypoint: [python3, -m, board_cli.supervisor.compose_control]
     command: []
+    environment: *commands-environment
     volumes: *commands-volumes
     depends_on: { republish: *completed, broker-4: *started }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -e, /dev/shm/ready]

@@ -37,7 +37,7 @@ class Project:
     root: Path = ROOT
 
     def command(self, *arguments: str) -> list[str]:
-        if arguments[0] in ("exec", "logs", "ps"):  # These need no file, and an older Compose takes a second to read ours.
+        if arguments[0] in ("exec", "logs", "ps"):  # These need no file, so Compose is spared reading it.
             return ["docker", "compose", "--project-name", self.name, *arguments]
         return ["docker", "compose", "--project-name", self.name, "--file", str(self.root / "docker-compose.yml"), *arguments]
 

@@ -8,6 +8,7 @@ PORTS the names of the environment variables that choose the published ports.
 import os
 import shutil
 import subprocess
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -83,6 +84,7 @@ def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monk
         for service in found["services"].values():
             environment = service.get("environment", {})
             assert environment.pop("BOARD_COMPOSE_BROKER_IMAGE", image) == image
+    del after["x-roles"], before["x-roles"]  # Compose also prints the anchors, and one of them has the image.
     assert after == before
 
 
@@ -252,7 +254,7 @@ def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: 
         if path.suffix == ".yml":
             (clone / path.relative_to(ROOT)).write_text(text, "utf-8")
     after = configuration(clone)["services"]
-    assert "added-worker" in after
+    assert after["added-worker"]["environment"]["ADDED_URL"] == "http://added:8000"
     unchecked = [*BROKERS, "broker-4", "postgres", "valkey"]
     while unchecked:
         name = unchecked.pop()
@@ -283,3 +285,44 @@ def test_names_volumes_variables_and_overrides_of_release_1_0_0_keep_working(clo
         assert mounts(new) >= mounts(old), name
         assert new.get("ports") == old.get("ports"), name
         assert ("build" in new) == ("build" in old), name
+
+
+def extending(clone: Path, files: Iterable[str], **keys: str) -> Containers:
+    """Return what an override file gets that extends each entry of these files, under names such as `roles.server`."""
+    overrides = {}
+    for file in files:
+        for name in yaml.safe_load((clone / file).read_text("utf-8"))["services"]:
+            overrides[f"{Path(file).stem}.{name}"] = {"extends": {"file": file, "service": name}, **keys}
+    (clone / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": overrides}))
+    return dict(configuration(clone)["services"])
+
+
+def test_the_entries_for_override_files_are_the_boards_own_containers_without_ports(clone: Path) -> None:
+    found = extending(clone, ["deploy/compose/services.yml"])
+    copies = {name.removeprefix("services."): container for name, container in found.items() if name.startswith("services.")}
+    assert copies.keys() >= SERVICES.keys()
+    for name, copy in copies.items():
+        found[name].pop("ports", None)
+        assert copy == found[name], name
+
+
+@needs_clone
+def test_what_an_override_of_release_1_1_0_extends_keeps_its_settings(
+    clone: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    released = tmp_path_factory.mktemp("released")
+    archive = subprocess.check_output(["git", "archive", "f20dd711", "deploy/compose", "docker-compose*"], cwd=ROOT, timeout=60)
+    subprocess.run(["tar", "-x", "-C", released], input=archive, timeout=60, check=True)
+    monkeypatch.setenv("BROKER_IMAGE", "apache/kafka:4.3.1")
+    files = ["deploy/compose/roles.yml", "deploy/compose/infrastructure.yml"]
+    before, after = extending(released, files, image="mine"), extending(clone, files, image="mine")
+
+    for name, old in before.items():
+        new = after[name]
+        assert ("build" in new) == ("build" in old), name
+        for key in ("environment", "depends_on"):
+            assert new.get(key, {}).items() >= old.get(key, {}).items(), name
+        named_volumes = [mount for mount in old.get("volumes", []) if mount["type"] == "volume"]
+        assert all(mount in new["volumes"] for mount in named_volumes), name
+        for key in old.keys() - {"build", "environment", "depends_on", "volumes"}:
+            assert new[key] == old[key], name

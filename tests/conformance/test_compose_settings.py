@@ -31,7 +31,7 @@ WAIT_SECONDS = 30
 def settings_of(broker: str) -> dict[str, str]:
     services = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
     details = yaml.safe_load((ROOT / "deploy/compose/infrastructure.yml").read_text())["services"]
-    return from_environment(details["kafka-node"]["environment"] | services[broker]["environment"])
+    return from_environment(details["broker"]["environment"] | services[broker]["environment"])
 
 
 @pytest.fixture(scope="module")

@@ -71,8 +71,8 @@ def test_a_service_is_written_listed_changed_and_removed_as_the_guide_says(tmp_p
     assert checkout.must("compose") == "docker-compose.yml was up to date\n"
     containers = yaml.safe_load(lists[0].read_text("utf-8"))["services"]
     assert {NAME, f"{NAME}-worker", f"{NAME}-migrate"} < containers.keys()
-    roles = yaml.safe_load((tmp_path / "deploy/compose/roles.yml").read_text("utf-8"))
-    environment = roles["x-service-environment"]
+    base = yaml.safe_load((tmp_path / "deploy/compose/base.yml").read_text("utf-8"))
+    environment = base["services"]["service"]["environment"]
     assert environment["WORD_COUNT_URL"] == f"http://{NAME}:8000"
     assert environment["BOARD_REPLAYING"] == f"{NAME}=http://{NAME}:8000"
     values = yaml.safe_load((tmp_path / "deploy/helm/board/values.yaml").read_text("utf-8"))

@@ -30,6 +30,7 @@ FILES = {
     "pyproject.toml": '[project]\nversion = "0.9.0"\ndependencies = ["other==0.9.0"]\n',
     "cli/src/board_cli/__init__.py": '__version__ = "0.9.0"\n',
     "deploy/helm/board/Chart.yaml": "version: 0.9.0\nappVersion: 0.9.0\n",
+    "docker-compose.yml": 'tags: ["board${BOARD_NUMBER:-}/popular:0.9.0"]\n',
     "deploy/compose/services.yml": 'tags: ["board${BOARD_NUMBER:-}/read-view:0.9.0"]\n',
     "CHANGELOG.md": "## 0.11.0\n\n## 0.10.0\n\n### Polls\n\n- They close.\n\n## 0.9.0\n\n- Search.\n",
     "docs/upgrading.md": "|---|---|---|\n| 0.9.0 | this release | 2: search |\n| 0.8.0 | `aaaaaaaa` | 1 |\n",
@@ -163,8 +164,8 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
     assert modules and all('\n__version__ = "999.0.0"\n' in texts[module] for module in modules)
     chart = yaml.safe_load(texts["deploy/helm/board/Chart.yaml"])
     assert chart["version"] == chart["appVersion"] == "999.0.0"
-    for name in ("services", "infrastructure"):
-        assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[f"deploy/compose/{name}.yml"])) == {"999.0.0"}
+    for path in ("docker-compose.yml", "deploy/compose/services.yml", "deploy/compose/infrastructure.yml"):
+        assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[path])) == {"999.0.0"}
     assert all(f'    "{RELEASES[-1]}",\n    "v999.0.0",\n)' in texts[path] for path in release.RELEASE_LISTS)
 
 

@@ -1,6 +1,7 @@
 """Tests of what `new-service` and `makemigrations` refuse, and that a failure leaves nothing behind."""
 
 import shutil
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,9 +11,10 @@ from board_cli.commands import new_service
 from board_cli.compose import caddyfile, dev_file, generator, listings
 from board_cli.errors import CliError
 from board_cli.scaffolding import names
-from board_cli.services import SERVICES, USER_PORTS
+from board_cli.services import ROOT, SERVICES, USER_PORTS
+from prerequisites import needs_clone
 
-COMPOSE = generator.FILE.read_text("utf-8") + generator.ROLES_FILE.read_text("utf-8")
+COMPOSE = generator.FILE.read_text("utf-8") + generator.BASE_FILE.read_text("utf-8")
 
 
 @pytest.mark.parametrize(
@@ -50,7 +52,7 @@ def test_the_first_free_port_is_taken_until_none_is_left() -> None:
 def lists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     """Make the command write into `tmp_path`, and return the copies of the files that list the services."""
     places = ((generator, "FILE"), (generator, "SCALE_FILE"), (listings, "VALUES"), (listings, "ALERTS"), (caddyfile, "FILE"))
-    places += ((generator, "DETAILS_FILE"), (generator, "ROLES_FILE"), (dev_file, "FILE"))
+    places += ((generator, "DETAILS_FILE"), (generator, "BASE_FILE"), (dev_file, "FILE"))
     for module, name in places:
         monkeypatch.setattr(module, name, Path(shutil.copy(getattr(module, name), tmp_path)))
     (tmp_path / "services").mkdir()
@@ -76,10 +78,18 @@ def test_a_failure_leaves_no_trace(fault: str, lists: list[Path], tmp_path: Path
     assert not (tmp_path / "services/half-done").exists()
 
 
-def test_the_compose_file_of_an_earlier_release_is_not_rewritten(lists: list[Path]) -> None:
-    generator.FILE.write_text(generator.ROLES_FILE.read_text() + generator.FILE.read_text())  # It had the addresses itself.
+@needs_clone
+@pytest.mark.parametrize("release", ["ac382efe", "f20dd711"])
+def test_the_compose_file_of_an_earlier_release_is_not_rewritten(lists: list[Path], release: str) -> None:
+    generator.FILE.write_bytes(subprocess.check_output(["git", "show", f"{release}:docker-compose.yml"], cwd=ROOT, timeout=60))
     with pytest.raises(CliError, match="is that of an earlier release"):
         listings.update()
+
+
+def test_a_new_database_of_a_service_with_hand_written_containers_is_not_ignored() -> None:
+    services = SERVICES | {"popular": replace(SERVICES["popular"], database=True)}
+    with pytest.raises(CliError, match="give popular and popular-worker the environment"):
+        listings.renewed(list(services.values()))
 
 
 def test_an_operators_entries_in_the_chart_stay(lists: list[Path]) -> None:

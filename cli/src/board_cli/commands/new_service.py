@@ -18,7 +18,7 @@ from board_cli.terminal import Terminal
 def run(arguments: argparse.Namespace) -> int:
     name, say = arguments.name, Terminal().say
     try:
-        variables, _, _ = generator.ROLES_FILE.read_text("utf-8").partition("\nservices:\n")
+        _, _, variables = generator.BASE_FILE.read_text("utf-8").partition("environment:\n")
         names.check(name, generator.FILE.read_text("utf-8") + variables)
         port = free_port(SERVICES.values())
         changed = _write(name, port)

@@ -1,20 +1,24 @@
 """Generates what the Compose files say about the services. deploy/compose/README.md has a map of those files.
 
-`details` is all of deploy/compose/services.yml. `renewed` lists its containers and volumes in docker-compose.yml, between the
-markers BEGIN and END. In the YAML templates below, a word such as @MOUNTS is a placeholder. `service.keys` is true for the one
+`renewed` writes the containers and volumes of docker-compose.yml between the markers BEGIN and END. `details` writes the same
+containers, without their ports, as deploy/compose/services.yml, which only users' override files extend (ADR 0168).
+In the YAML templates below, a word such as @MOUNTS is a placeholder. `service.keys` is true for the one
 service, web, that has the signing keys and serves the pages.
 """
 
 import re
 from collections.abc import Iterable
+from textwrap import indent
 
 from board_cli import __version__
 from board_cli.deployment.containers import BROKERS_DIRECTORY, PASSWORDS, SECRETS, database_env
 from board_cli.deployment.layout import BROKERS
+from board_cli.errors import CliError
 from board_cli.services import ROOT, Service
 
 FILE = ROOT / "docker-compose.yml"
 SCALE_FILE = ROOT / "docker-compose.scale.yml"
+BASE_FILE = ROOT / "deploy/compose/base.yml"
 DETAILS_FILE = ROOT / "deploy/compose/services.yml"
 ROLES_FILE = ROOT / "deploy/compose/roles.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
@@ -26,24 +30,62 @@ _SECRET_HOLDERS = ("authority", "brokers", "valkey", "admin")  # Besides the ser
 
 _HEADER = """\
 # Written by `./board compose` from the table [tool.board] of each service's pyproject.toml. Do not edit it.
-# docker-compose.yml extends these containers. Change one in docker-compose.override.yml.
+# These are the services' containers without their ports, for your override file to extend. docker-compose.yml does not use
+# this file, because Compose would read all of it for every container (ADR 0168).
 
 x-conditions:
   - &healthy { condition: service_healthy }
   - &started { condition: service_started }
   - &completed { condition: service_completed_successfully }
 
+x-health: &health { interval: 3s, timeout: 65m, retries: 40, start_period: 60s }
+
+x-roles:
+  - &server { extends: { file: roles.yml, service: server } }
+  - &worker { extends: { file: roles.yml, service: worker } }
+
 services:"""
+# The lines with which a service's container begins. The anchors `server` and `worker` stand at the top of the Compose file.
+_ROLE_LINES = {
+    "keys": ["extends: { file: @BASE, service: service }", "entrypoint: [sh, -ec]", "command: [/opt/board/scripts/keys.sh]"],
+    "migrate": ["extends: { file: @BASE, service: service }", "command: [migrate, --no-input]"],
+    "server": ["<<: *server"],
+    "worker": ["<<: *worker"],
+    "jobs": ["<<: *worker", 'command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]'],
+}
+_KEYS_AND_UPLOADS = """\
+# Only web and the commands get the keys that sign tokens and cookies, and the login for a bucket in BOARD_UPLOADS.
+TOKEN_PRIVATE_KEY_FILE: /keys/private/private.pem
+DJANGO_SECRET_KEY_FILE: /keys/private/secret
+AWS_ACCESS_KEY_ID:
+AWS_SECRET_ACCESS_KEY:
+AWS_SESSION_TOKEN:
+AWS_ENDPOINT_URL:
+AWS_DEFAULT_REGION:
+AWS_REQUEST_CHECKSUM_CALCULATION:
+AWS_RESPONSE_CHECKSUM_VALIDATION:
+"""
+_MAIL = """\
+# The mail server's address has a password, so no other service gets it.
+BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
+BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
+"""
+_CONTROL = """\
+# The pages start drills through the container `drills`. It writes the token only while drills are on.
+BOARD_CONTROL_URL: http://drills:8016
+BOARD_CONTROL_TOKEN_FILE: /data/run/control-token
+"""
 SECURING = """
   # Writes the certificates and passwords into a volume for each recipient. Brokers and Valkey are replaced together with this
   # container, so it has no service's code, and knows only the built-in services.
   secrets:
-    extends: { file: roles.yml, service: long-running }
-    build: { context: ../.., target: secrets }
+    extends: { file: @BASE, service: ours }
+    build: { context: @ROOT, target: secrets }
     image: board${BOARD_NUMBER:-}/secrets
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/secrets.sh]
     init: true
+    restart: unless-stopped
     environment:
       BOARD_SECURE: ${BOARD_SECURE:-}
       BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
@@ -53,26 +95,36 @@ SECURING = """
       @HOLDERS
     depends_on: { board-scripts: *completed }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -e, /tmp/written]
 
   # Sets the ACLs, and writes the logins of added services into their volumes.
-  acls:
-    extends: { file: roles.yml, service: kafka-setup }
+  acls: &kafka-setup
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/topics
+    # Only root can write into a new volume.
+    user: root
+    entrypoint: [sh, -ec]
     command: [/opt/board/scripts/acls.sh]
-    volumes: [@ADDED]
+    environment:
+      BOARD_COMMAND: docker compose run --rm board
+      BOARD_PARTITIONS: ${BOARD_PARTITIONS:-}
+      BOARD_RECOVER_PARTITIONS: ${BOARD_RECOVER_PARTITIONS:-}
+    volumes:
+      @SETUP
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
 TOPICS_ONCE = """
+  # Creates the topics, and exits.
   topics:
-    extends: { file: roles.yml, service: kafka-setup }
-    build: { context: ../.., target: topics }
+    <<: *kafka-setup
+    build: { context: @ROOT, target: topics }
     command: [/opt/board/scripts/topics.sh]
-    volumes: [@ADDED]
-    depends_on: { acls: *completed }
+    depends_on: { acls: *completed, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
 DATABASES_ONCE = """
   databases:
-    extends: { file: roles.yml, service: logged }
+    extends: { file: @BASE, service: logged }
     image: postgres:17
     entrypoint: [sh, -ec]
     command: [sh /run/postgresql/scripts/databases.sh @DATABASES]
@@ -88,10 +140,16 @@ COMMANDS = """
   # Runs the commands of ./board. Its profile keeps `up` from starting it. It has no `depends_on`, because with one, `run` would
   # start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
   board:
-    extends: { file: roles.yml, service: command }
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli]
     command: [--help]
+    environment: &commands-environment
+      BOARD_IN_COMPOSE: "1"
+      BOARD_COMMAND: docker compose run --rm board
+      @KEYS
     volumes: &commands-volumes
       - data:/data
       - ledger:/data/ledger
@@ -106,10 +164,13 @@ COMMANDS = """
 RESTORING = """
   # Unlike `board`, it may write the keys. It needs databases that nothing has migrated.
   restore:
-    extends: { file: roles.yml, service: command }
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli, restore]
     command: ["-"]
+    environment: *commands-environment
     volumes:
       - data:/data
       - public-keys:/keys/public
@@ -119,9 +180,12 @@ RESTORING = """
 
   # Sends restored data to Kafka. `up --wait` fails if a container exits that nothing depends on, so the jobs depend on this one.
   republish:
-    extends: { file: roles.yml, service: command }
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/republish.sh]
+    environment: *commands-environment
     volumes:
       - data:/data
       - public-keys:/keys/public:ro
@@ -134,26 +198,36 @@ RESTORING = """
 PURGING = """
   # Periodically erases deleted data from all files.
   purge:
-    extends: { file: roles.yml, service: long-running-command }
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
+    restart: unless-stopped
     entrypoint: [python3, -m, board_cli, purge]
     command: [--watch]
     environment:
+      <<: *commands-environment
       BOARD_PURGE_SECONDS: ${BOARD_PURGE_SECONDS:-}
       BOARD_PURGE_LOCK_SECONDS: ${BOARD_PURGE_LOCK_SECONDS:-}
     volumes: *commands-volumes
     depends_on: { republish: *completed }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -s, /data/purge/schedule.json]
 """
 DRILLING = """
   # Runs the drills (failure experiments) that the pages start. Where drills are off, it only sleeps.
   drills:
-    extends: { file: roles.yml, service: long-running-command }
+    extends: { file: @BASE, service: service }
+    image: board${BOARD_NUMBER:-}/web
+    init: true
+    restart: unless-stopped
     entrypoint: [python3, -m, board_cli.supervisor.compose_control]
     command: []
+    environment: *commands-environment
     volumes: *commands-volumes
     depends_on: { republish: *completed, broker-4: *started }
     healthcheck:
+      <<: *health
       test: [CMD, /opt/board/scripts/probe.sh, test, -e, /dev/shm/ready]
 """
 SCALING = """\
@@ -179,18 +253,28 @@ def _address(service: Service) -> str:
 
 
 def renewed(text: str, services: Iterable[Service]) -> str:
-    """Return the text of docker-compose.yml with its generated part replaced. That omits the containers which stand above it."""
+    """Return the text of docker-compose.yml with its generated part replaced. That omits the containers which stand above it.
+
+    Raises CliError if one of those lacks the database that its service has.
+    """
     head, _, rest = text.partition(BEGIN)
     _, _, tail = rest.partition(END)
     assert tail, f"{FILE} has lost its marks: {BEGIN.strip()} … {END.strip()}"
     services = list(services)
-    servers = {service.name: service for service in services}
     written_by_hand = _container_names(head)
-    entries = [_entry(name, servers.get(name)) for name in _container_names(details(services)) if name not in written_by_hand]
+    containers = ""
+    for service in services:
+        if service.name in written_by_hand:
+            _require_database(service, head)
+        for role in _roles(service):
+            if _container_name(service, role) not in written_by_hand:
+                containers += _container(service, role) + _ports(service, role)
+    containers += _supporting_containers(services)
+    containers = _with_paths(containers, root=".", base="deploy/compose/base.yml")
     volumes = [f"  {service.name}-password:\n" for service in services if service.database]
     volumes += [f"  {holder}-secrets:\n" for holder in _SECRET_HOLDERS]
     volumes += [f"  {service.name}-client:\n" for service in services]
-    return "".join([head, BEGIN, *entries, "\nvolumes:\n", *volumes, END, tail])
+    return "".join([head, BEGIN, containers, "\nvolumes:\n", *volumes, END, tail])
 
 
 def _container_names(text: str) -> list[str]:
@@ -198,20 +282,33 @@ def _container_names(text: str) -> list[str]:
     return re.findall(r"^  ([\w-]+):", containers, re.MULTILINE)
 
 
-def _entry(name: str, served: Service | None) -> str:
-    """Return a container's lines in docker-compose.yml. A service's server also shows its port there."""
-    extends = f"extends: {{ file: deploy/compose/services.yml, service: {name} }}"
-    if served is None:
-        return f"  {name}: {{ {extends} }}\n"
-    port = f"${{{served.variable}_PORT:-{NUMBER}{8000 + served.port}}}"
-    return f'  {name}:\n    {extends}\n    ports: ["{_address(served)}:{port}:8000"]\n'
+def _require_database(service: Service, head: str) -> None:
+    """Raise CliError if the service has a database, and its hand-written containers do not connect to it."""
+    if service.database and _password(service) not in head:
+        raise CliError(
+            f"{service.name} has a database in [tool.board], but not in {FILE.name}; "
+            f"give {service.name} and {service.name}-worker the environment, volumes and depends_on that article has there"
+        )
+
+
+def _ports(service: Service, role: str) -> str:
+    if role != "server":
+        return ""
+    port = f"${{{service.variable}_PORT:-{NUMBER}{8000 + service.port}}}"
+    return f'    ports: ["{_address(service)}:{port}:8000"]\n'
 
 
 def details(services: Iterable[Service]) -> str:
     """Return the text of deploy/compose/services.yml."""
     services = list(services)
-    containers = [_container(service, role) for service in services for role in _roles(service)]
-    return _HEADER + "".join(containers) + _supporting_containers(services)
+    containers = "".join(_container(service, role) for service in services for role in _roles(service))
+    containers += _supporting_containers(services)
+    return _HEADER + _with_paths(containers, root="../..", base="base.yml")
+
+
+def _with_paths(containers: str, root: str, base: str) -> str:
+    """Fill in the paths of the checkout and of base.yml, which are relative to the file that has the containers."""
+    return containers.replace("@ROOT", root).replace("@BASE", base)
 
 
 def _supporting_containers(services: list[Service]) -> str:
@@ -223,7 +320,8 @@ def _supporting_containers(services: list[Service]) -> str:
     started = [f"{service.name}{suffix}: *started" for service in services for suffix in ("", "-worker")]
     values = {
         "@HOLDERS": _items(holders),
-        "@ADDED": ", ".join(added),
+        "@SETUP": _items([f"admin-secrets:{SECRETS}:ro", *added]),
+        "@KEYS": "\n      ".join(_KEYS_AND_UPLOADS.splitlines()),
         "@DATABASES": " ".join(owner.name for owner in owners),
         "@PASSWORDS": _items(_password(owner) for owner in owners),
         "@MOUNTS": _items(f"{_password(owner)}:ro" for owner in owners),
@@ -231,7 +329,7 @@ def _supporting_containers(services: list[Service]) -> str:
         "@STARTED": "\n      ".join(started),
     }
     template = SECURING + TOPICS_ONCE + DATABASES_ONCE + COMMANDS + RESTORING + PURGING + DRILLING
-    return re.sub(r"@[A-Z]+", lambda placeholder: values[placeholder[0]], template)
+    return re.sub("|".join(values), lambda placeholder: values[placeholder[0]], template)
 
 
 def _items(mounts: Iterable[str]) -> str:
@@ -250,25 +348,37 @@ def _roles(service: Service) -> list[str]:
     return [role for role in has_role if has_role[role]]
 
 
+def _container_name(service: Service, role: str) -> str:
+    return service.name if role == "server" else f"{service.name}-{role}"
+
+
 def _container(service: Service, role: str) -> str:
-    name = service.name if role == "server" else f"{service.name}-{role}"
-    base = f"pages-{role}" if service.keys else role
     image = f"board{NUMBER}/{service.name}"
-    lines = [f"extends: {{ file: roles.yml, service: {base} }}", f"image: {image}"]
+    lines = [*_ROLE_LINES[role], f"image: {image}"]
     if role == _roles(service)[0]:
         # Compose runs the image by its plain name, and the Helm chart by this further tag.
         tags = f'tags: ["{image}:{__version__}"]'
-        lines.append(f"build: {{ context: ../.., target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
+        lines.append(f"build: {{ context: @ROOT, target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
     if _is_drilled(service, role):
         lines.append("entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]")
-    if service.database:
-        lines.append("environment:")
-        lines += [f"  {variable}: {value}" for variable, value in database_env(service).items()]
+    lines += _environment(service, role).splitlines()
     lines.append("volumes:")
     lines += [f"  - {mount}" for mount in _mounts(service, role)]
     conditions = ", ".join(f"{other}: *{condition}" for other, condition in _dependencies(service, role).items())
     lines.append(f"depends_on: {{ {conditions} }}")
-    return f"\n  {name}:\n" + "".join(f"    {line}\n" for line in lines)
+    return f"\n  {_container_name(service, role)}:\n" + "".join(f"    {line}\n" for line in lines)
+
+
+def _environment(service: Service, role: str) -> str:
+    """Return the YAML of the variables that a container has besides those of base.yml, or "" if there are none."""
+    database = database_env(service) if service.database else {}
+    variables = "".join(f"{variable}: {value}\n" for variable, value in database.items())
+    if role == "keys":  # This is web's first container, so the others can refer to its anchor.
+        return "environment: &pages-environment\n" + indent(variables + _KEYS_AND_UPLOADS, "  ")
+    if service.keys:
+        additions = {"server": _MAIL + _CONTROL, "worker": _MAIL}
+        variables = "<<: *pages-environment\n" + additions.get(role, "")
+    return "environment:\n" + indent(variables, "  ") if variables else ""
 
 
 def _is_drilled(service: Service, role: str) -> bool:

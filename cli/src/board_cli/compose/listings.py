@@ -13,7 +13,7 @@ from board_cli.services import DIRECTORY, ROOT, Service, load
 VALUES = ROOT / "deploy/helm/board/values.yaml"
 ALERTS = ROOT / "deploy/monitoring/alerts.yml"
 # Each of these matches the lines that are rewritten.
-ADDRESSES = re.compile(r"(?<=  # The services' addresses, written by `\./board compose`\.\n)(  \w+: \S+\n)+")
+ADDRESSES = re.compile(r"(?<=  # The services' addresses, written by `\./board compose`\.\n)( +\w+: \S+\n)+")
 CHART_SERVICES = re.compile(r"(?<=\nservices:\n)(  .*\n)+")
 ABSENT_SERVICES = re.compile(r"( +(or )?absent\(board_source_up\{service=.*\n)+")
 
@@ -36,12 +36,12 @@ def renewed(services: Sequence[Service]) -> dict[Path, str]:
     compose_text = generator.FILE.read_text("utf-8")
     if generator.END not in compose_text.partition(generator.BEGIN)[2]:
         raise _damaged(generator.FILE)
-    if ADDRESSES.search(compose_text):
+    if "&server" not in compose_text:  # The generated containers refer to this anchor.
         raise CliError(f"{generator.FILE.name} is that of an earlier release; take this release's, as docs/upgrading.md says")
     texts = {generator.FILE: generator.renewed(compose_text, services)}
     texts[generator.DETAILS_FILE] = generator.details(services)
-    head, _, tail = _around(generator.ROLES_FILE, ADDRESSES)
-    texts[generator.ROLES_FILE] = head + _addresses(services) + tail
+    head, _, tail = _around(generator.BASE_FILE, ADDRESSES)
+    texts[generator.BASE_FILE] = head + _addresses(services) + tail
     texts[generator.SCALE_FILE] = generator.scale_override(services)
     texts[dev_file.FILE] = dev_file.text(services)
     head, entries, tail = _around(VALUES, CHART_SERVICES)
@@ -67,9 +67,9 @@ def _damaged(path: Path) -> CliError:
 
 def _addresses(services: Sequence[Service]) -> str:
     urls = {service: f"http://{service.name}:8000" for service in services}
-    lines = [f"  {service.variable}_URL: {url}\n" for service, url in urls.items()]
+    lines = [f"      {service.variable}_URL: {url}\n" for service, url in urls.items()]
     if replaying := ",".join(f"{service.group}={url}" for service, url in urls.items() if service.replays):
-        lines.append(f"  BOARD_REPLAYING: {replaying}\n")
+        lines.append(f"      BOARD_REPLAYING: {replaying}\n")
     return "".join(lines)
 
 
