@@ -84,7 +84,7 @@ DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 WEB_PAGES = ("tests/console", "tests/pages")
 
 # These tests start no container, so they need not run alone like the rest of their directory.
-COMPOSE_FILES = ("test_file.py", "test_reload_script.py")
+COMPOSE_FILES = ("test_file.py", "test_reload_script.py", "test_versions.py")
 
 # `./board check` runs these files of tests/tidy and tests/promises, so their suites leave them out.
 STYLE_RULES = ("test_templates.py", "test_tidy.py")
