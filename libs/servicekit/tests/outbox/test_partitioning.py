@@ -10,6 +10,7 @@ applies to it, and the assertions compare these counts. The topic `posts` starts
 
 import json
 from collections.abc import Iterable
+from contextlib import closing
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
@@ -71,6 +72,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch, settings: Any) -> Cluster:
     made = Cluster()
     monkeypatch.setattr(partitioning, "KINDS", {"posted": SimpleNamespace(topic="posts", partitions=3)})
     monkeypatch.setattr(partitioning, "reader", made.reader)
+    monkeypatch.setattr(partitioning, "closing_consumer", closing)
     monkeypatch.setattr(partition_history, "partition_for_key", lambda key, count: count)
     for module in (partitioning, partition_history):
         monkeypatch.setattr(module, "time", SimpleNamespace(time=lambda: made.now))
