@@ -62,7 +62,8 @@ x-roles:
   - &worker
     <<: *server
     command: [worker, --health-host, 0.0.0.0, --health-port, "8010"]
-    healthcheck: { <<: *health, test: [CMD, /opt/board/scripts/probe.sh, /opt/board/scripts/readyz.sh, "8010"] }
+    healthcheck: { <<: *health, test: [CMD, /opt/board/scripts/probe.sh, /opt/board/scripts/worker-health.sh, "8010"] }
+    init: true # The health check kills a frozen worker, which it could not do to the container's first process.
 
 services:
   # The brokers. With BROKER_IMAGE=apache/kafka:4.3.1 they are Apache Kafka, and nothing else changes.

@@ -49,7 +49,8 @@ services:
     command: [worker, --health-host, 0.0.0.0, --health-port, "8010"]
     healthcheck:
       <<: *health
-      test: [CMD, /opt/board/scripts/probe.sh, /opt/board/scripts/readyz.sh, "8010"]
+      test: [CMD, /opt/board/scripts/probe.sh, /opt/board/scripts/worker-health.sh, "8010"]
+    init: true
 
   # Celery's worker and its beat, in one process. Their queue is a topic.
   jobs: &jobs

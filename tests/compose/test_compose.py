@@ -189,6 +189,28 @@ def test_docker_sees_a_broker_as_if_it_had_no_parent_process(project: Project, b
     wait_until(lambda: in_sync_everywhere(board, [1, 2, 3]), "three replicas in sync", 120)
 
 
+@pytest.mark.parametrize("worker", ["popular-worker", "read-view-jobs"], ids=["below a parent process", "Celery"])
+def test_a_frozen_worker_logs_its_stacks_and_is_restarted(project: Project, worker: str) -> None:
+    container = project.run("ps", "--quiet", worker).strip()
+
+    def restarts() -> int:
+        return int(subprocess.check_output(["docker", "inspect", "--format", "{{.RestartCount}}", container], timeout=60))
+
+    before = restarts()
+    # Docker would take minutes for as many checks. The last one ends the container, and with it this script.
+    script = """
+        for process in /proc/[0-9]*; do
+            mapfile -d '' words <$process/cmdline && [ "${words[1]}" = manage.py ] && kill -STOP ${process#/proc/}
+        done
+        for _ in $(seq 8); do timeout 0.3 /opt/board/scripts/worker-health.sh 8010; done
+        /opt/board/scripts/worker-health.sh 8010
+    """
+    subprocess.run(["docker", "exec", container, "bash", "-c", script], timeout=60, check=False)
+    wait_until(lambda: restarts() == before + 1 and project.states()[worker] == "running healthy", "the worker's restart")
+    log = subprocess.check_output(["docker", "logs", container], stderr=subprocess.STDOUT, text=True, timeout=60)
+    assert "(most recent call first)" in log.partition("is restarted; its stacks:")[2]
+
+
 def test_a_service_opens_its_own_database_and_no_other(project: Project) -> None:
     for name in SERVICES_WITH_DATABASE:
         # The only login that works: its own role and database, and no superuser.
