@@ -78,7 +78,7 @@ def copy(tmp_path: Path) -> Iterator[Copy]:
 @pytest.mark.quick
 def test_every_diff_of_the_guide_matches_one_place_and_every_path_exists() -> None:
     diffs = [parse_diff(text) for step in STEPS for text in step.listings if is_diff(text)]
-    assert (len(STEPS), len(diffs)) == (11, 14)
+    assert (len(STEPS), len(diffs)) == (10, 12)
     assert [(path, before) for path, before, _ in diffs if (ROOT / path).read_text("utf-8").count(before) != 1] == []
     assert [path for path in re.findall(r"`((?:libs|services)/[^`:]+)", GUIDE) if not (ROOT / path).exists()] == []
 
@@ -87,7 +87,7 @@ def test_every_diff_of_the_guide_matches_one_place_and_every_path_exists() -> No
 def test_the_subtitle_is_posted_shown_found_exported_and_erased(copy: Copy) -> None:
     with copy.started(start_command(PYTHON, PAGE)) as reader:
         add_the_field(reader)
-    assert len(copy.changed_files()) == 13
+    assert len(copy.changed_files()) == 11
 
 
 def test_after_the_declaration_a_test_fails_for_each_other_step(copy: Copy) -> None:

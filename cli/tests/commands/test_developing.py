@@ -41,7 +41,7 @@ def test_reloading_is_refused_where_staff_have_chosen_a_club(tmp_path: Path, cap
         ("services/popular/tests/test_api.py", set()),
         ("services/web/src/board_web/pages/templates/pages/home.html", set()),
         ("libs/lessons/src/board_lessons/text.py", {"web"}),
-        ("libs/events/src/board_events/schemas/new.json", set(SERVICES)),
+        ("libs/events/src/board_events/samples/new.json", set(SERVICES)),
         ("libs/wire/src/tinykraft_wire/macos.py", set(SERVICES)),
     ],
 )

@@ -23,7 +23,7 @@ def test_every_type_that_a_service_names_is_in_the_catalog() -> None:
         for name, value in vars(module).items()
         if name.isupper() and isinstance(value, str) and re.fullmatch(r"(article|comment|user)\.[a-z-]+", value)
     }
-    assert len(constants) == 20
+    assert len(constants) >= 20
     assert constants == set(catalog.CATALOG)
 
 

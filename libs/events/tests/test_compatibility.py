@@ -1,4 +1,4 @@
-"""Today's schemas are compatible with those of every release, in both directions.
+"""The schemas that follow from today's types are compatible with those of every release, in both directions.
 
 Today's consumers read events that a release wrote into the log, and a released consumer reads today's events during an upgrade.
 Each validates the fields that it knows against its own schema. So a field may become neither narrower nor wider, and the only
@@ -31,11 +31,20 @@ def incompatibilities(released: Schema, today: Schema) -> Iterator[str]:
         if name not in today["properties"]:
             yield f"{name} was removed"
         else:
-            yield from (f"{name}: {change}" for change in changed_keywords(field, today["properties"][name]))
+            yield from (f"{name}: {change}" for change in changed_keywords(with_any_of(field), today["properties"][name]))
     before, after = set(released["required"]), set(today["required"])
     yield from (f"{name} is newly required" for name in sorted(after - before))
     yield from (f"{name} is no longer required" for name in sorted((before - after) & today["properties"].keys()))
     yield from changed_keywords(released, today, ignored=("properties", "required"))
+
+
+def with_any_of(field: Schema) -> Schema:
+    """Spell `"type": ["string", "null"]` with `anyOf`. That means the same, because the keywords for strings ignore null."""
+    if field.get("type") != ["string", "null"]:
+        return field
+    assert field.keys() <= {"type", "format", "pattern", *ANNOTATIONS}
+    string = {keyword: rule for keyword, rule in field.items() if keyword not in ANNOTATIONS} | {"type": "string"}
+    return {"anyOf": [string, {"type": "null"}]}
 
 
 def changed_keywords(released: Schema, today: Schema, ignored: tuple[str, ...] = ()) -> Iterator[str]:
@@ -90,9 +99,8 @@ def test_compatibility_check_reports_exactly_the_breaking_changes(change: Any, e
 
 if __name__ == "__main__":
     rows = []
-    for file in sorted(entry.name for entry in files("board_events").joinpath("schemas").iterdir()):
-        parts = {
-            part: json.loads(files("board_events").joinpath(f"{part}s/{file}").read_bytes()) for part in ("schema", "sample")
-        }
-        rows.append(f"{json.dumps(file.removesuffix('.json'))}: {json.dumps(parts, ensure_ascii=False)}")
+    for file in sorted(files("board_events").joinpath("samples").iterdir(), key=lambda file: file.name):
+        sample = json.loads(file.read_bytes())
+        parts = {"schema": catalog.schema(sample["type"], sample["dataversion"]), "sample": sample}
+        rows.append(f"{json.dumps(file.name.removesuffix('.json'))}: {json.dumps(parts, ensure_ascii=False)}")
     print("{\n" + ",\n".join(rows) + "\n}")

@@ -1,60 +1,65 @@
-"""Schema evolution: consumers cope with new optional fields and new event versions. The tests change a copy of the schemas.
+"""Schema evolution: consumers cope with new optional fields and new event versions. The tests declare other types.
 
 The decoded event is an `Envelope`, whose `dataversion` is the version of its schema. An upcaster converts the data of one version
 to the next. KINDS is the registry of event types that `encode` and the consumers use.
 """
 
 import json
-import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from importlib.resources import files
-from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 import pytest
 from board_events import article, catalog
 from board_events.topics import ARTICLE_TOPIC
+from board_events.values import Count, Id, Version
 from servicekit.consuming.records import open_record
-from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, decode, encode
+from servicekit.envelope import KINDS, BadEvent, Envelope, EventType, NewerVersion, decode, encode
 
 VIEWED = decode(files("board_events").joinpath("samples/article.viewed.v1.json").read_bytes())
 Declare = Callable[..., None]
 
 
 @pytest.fixture
-def declare(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Declare]:
-    """Returns a function that makes the catalog of another release: `article.viewed` with these schemas and upcasters."""
+def declare(monkeypatch: pytest.MonkeyPatch) -> Iterator[Declare]:
+    """Returns a function that makes the catalog of another release: `article.viewed` with these types of data and upcasters."""
 
     def forget_schemas() -> None:
         catalog.schema.cache_clear()
         catalog.validator.cache_clear()
 
-    def declare(schemas: list[dict[str, Any]], *upcasters: Any) -> None:
-        for version, schema in enumerate(schemas, start=1):
-            (tmp_path / f"schemas/{article.VIEWED}.v{version}.json").write_text(json.dumps(schema))
+    def declare(data_types: list[type], *upcasters: Any) -> None:
+        *older, newest = data_types
+        event_type = EventType("article.viewed", newest, topic=ARTICLE_TOPIC, key="article_id", older=tuple(older))
+        monkeypatch.setitem(catalog._DECLARED, event_type, event_type)
+        monkeypatch.setitem(catalog.UPCASTERS, event_type, upcasters)
+        monkeypatch.setitem(KINDS, event_type, catalog._kind(event_type))
         forget_schemas()
-        monkeypatch.setitem(catalog.UPCASTERS, article.VIEWED, upcasters)
-        monkeypatch.setitem(KINDS, article.VIEWED, catalog._kinds(ARTICLE_TOPIC, "article", article.VIEWED)[article.VIEWED])
 
-    shutil.copytree(str(files("board_events") / "schemas"), tmp_path / "schemas")
-    monkeypatch.setattr(catalog, "files", lambda package: tmp_path)
     yield declare
     forget_schemas()
-
-
-def renamed(schema: dict[str, Any], old: str, new: str) -> dict[str, Any]:
-    return json.loads(json.dumps(schema).replace(f'"{old}"', f'"{new}"'))
 
 
 def renaming(old: str, new: str) -> Callable[[dict[str, Any]], dict[str, Any]]:
     return lambda data: {new if name == old else name: value for name, value in data.items()}
 
 
-FIRST = catalog.schema(article.VIEWED, 1)  # The second and the third version of the schema each rename a field.
-SECOND = renamed(FIRST, "view_count", "views")
-THIRD = renamed(SECOND, "views", "readers")
+class WithCountry(article.Views):
+    country: NotRequired[str]
+
+
+class Second(TypedDict):  # The second and the third version each rename a field.
+    article_id: Id
+    views: Count
+    view_version: Version
+
+
+class Third(TypedDict):
+    article_id: Id
+    readers: Count
+    view_version: Version
 
 
 def consumed(value: bytes) -> Envelope:
@@ -69,15 +74,15 @@ def test_an_optional_field_reaches_new_consumers_and_does_not_stop_old_ones(decl
     with pytest.raises(BadEvent, match="'country' was unexpected"):
         encode(with_field)
     old_value = encode(VIEWED)
-    declare([FIRST | {"properties": FIRST["properties"] | {"country": {"type": "string"}}}])
+    declare([WithCountry])
     new_value = encode(with_field)
     assert (consumed(new_value), consumed(old_value)) == (with_field, VIEWED)
-    declare([FIRST])
+    declare([article.Views])
     assert consumed(new_value) == VIEWED
 
 
 def test_older_versions_are_upcast_and_unknown_newer_ones_raise(declare: Declare) -> None:
-    declare([FIRST, SECOND, THIRD], renaming("view_count", "views"), renaming("views", "readers"))
+    declare([article.Views, Second, Third], renaming("view_count", "views"), renaming("views", "readers"))
     versions = [
         replace(VIEWED, dataversion=version, data=renaming("view_count", name)(VIEWED.data))
         for version, name in enumerate(("view_count", "views", "readers"), start=1)
@@ -85,13 +90,18 @@ def test_older_versions_are_upcast_and_unknown_newer_ones_raise(declare: Declare
     values = [encode(event) for event in versions]
     assert [json.loads(value)["dataversion"] for value in values] == [1, 2, 3]
     assert [consumed(value) for value in values] == [versions[2]] * 3
-    declare([FIRST])
+    declare([article.Views])
     with pytest.raises(NewerVersion, match="version 2 of article"):
         consumed(values[1])
 
 
 @pytest.mark.parametrize(("upcaster", "cause"), [(dict, "'view_count' was unexpected"), (lambda data: data["x"], "KeyError")])
 def test_error_names_the_upcaster_that_failed(declare: Declare, upcaster: Any, cause: str) -> None:
-    declare([FIRST, SECOND], upcaster)
+    declare([article.Views, Second], upcaster)
     with pytest.raises(BadEvent, match=f"the upcaster to version 2 failed: .*{cause}"):
         consumed(encode(VIEWED))
+
+
+def test_a_version_without_its_upcaster_is_refused(declare: Declare) -> None:
+    with pytest.raises(ValueError, match="one function for each older version in UPCASTERS"):
+        declare([article.Views, Second])

@@ -1,4 +1,4 @@
-"""The event schemas have the same text fields (such as title and content) that `board_events.fields` declares.
+"""The events have the text fields (such as title and content) that `board_events.fields` declares, and no others.
 
 `PostTexts` and `CommentTexts` are TypedDicts of the fields that a person writes. The events call a post an article. A post's
 "headings" are its short texts, such as the title, and the service read-view stores them apart from the content.
@@ -20,7 +20,7 @@ def test_the_schema_has_every_text(event_type: str) -> None:
     # Ids and times have a pattern.
     texts = {name for name, field in schema["properties"].items() if field.get("type") == "string" and "pattern" not in field}
     texts.discard("poll_text")  # It is derived from the field `poll`.
-    assert texts == set(declared.__annotations__), f"schemas/{event_type}.v{version}.json and fields.py name different texts"
+    assert texts == set(declared.__annotations__), f"declare the texts of {event_type} in fields.py, so that they are erased too"
     assert texts - set(schema["required"]) == declared.__optional_keys__, "declare a new text as NotRequired in fields.py"
 
 

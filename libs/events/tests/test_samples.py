@@ -19,7 +19,6 @@ def test_the_sample_survives_a_round_trip(event_type: str, version: int) -> None
     assert json.loads(encode(event)) == json.loads(newest)
 
 
-def test_every_schema_and_sample_belongs_to_a_known_type() -> None:
+def test_every_sample_belongs_to_a_known_type() -> None:
     names = {f"{event_type}.v{version}.json" for event_type, version in KNOWN}
-    for folder in ("schemas", "samples"):
-        assert {entry.name for entry in files("board_events").joinpath(folder).iterdir()} == names
+    assert {entry.name for entry in files("board_events").joinpath("samples").iterdir()} == names

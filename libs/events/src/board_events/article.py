@@ -1,4 +1,4 @@
-"""The names of the events about articles (posts), on article-topic. The article service publishes all but `article.viewed`.
+"""The events about articles (posts), on article-topic. The article service publishes all but `article.viewed`.
 
 An article consists of several aggregates (parts that are versioned separately). An event carries the whole new state of one
 aggregate and its version, so a consumer keeps the highest version and can ignore duplicates and late events.
@@ -17,14 +17,108 @@ Making a board private sends no events, so a consumer that shows articles must a
 `article.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision, not the article.
 """
 
+from typing import Annotated, NotRequired, TypedDict
+
+from servicekit.envelope import EventType
+
+from board_events.decision import Decided
+from board_events.fields import PostTexts
+from board_events.topics import ARTICLE_TOPIC
+from board_events.values import Count, Id, Rules, Time, Version
+
 SOURCE = "board/article"  # The publisher's name in each event.
+# The names of the aggregates.
 ARTICLE, LIKES, VIEWS = "article", "article-likes", "article-views"
-CREATED, UPDATED, DELETED = "article.created", "article.updated", "article.deleted"
-HIDDEN = "article.hidden"
-MODERATION, MODERATED = "article-moderation", "article.moderated"
-DECISION, DECIDED = "decision", "article.decided"
-VOTES, VOTED = "article-votes", "article.voted"
-VIEWED = "article.viewed"  # Published by the web service, which counts the views.
-LIKED, UNLIKED = "article.liked", "article.unliked"
-# Only a republish (which writes the database's current state to Kafka again) sends this. It has the count, and no user.
-LIKES_COUNTED = "article.likes-counted"
+MODERATION, VOTES, DECISION = "article-moderation", "article-votes", "decision"
+
+PollText = Annotated[str, Rules(description="The poll's question and options, one on each line. Older events lack it.")]
+Audience = Annotated[
+    str,
+    Rules(
+        description="Who could read it when the event was written; everybody if absent. GET /v1/reading/articles is current.",
+        pattern="^(members|staff)$",
+    ),
+]
+
+
+class Written(PostTexts):
+    """The whole article, after it was created, edited, moved or shown again."""
+
+    article_id: Id
+    board_id: Id
+    writer_id: Id
+    created_at: Time
+    modified_at: Time
+    version: Version
+    has_poll: NotRequired[bool]
+    poll_text: NotRequired[PollText]
+    reading: NotRequired[Audience]
+
+
+class Removed(TypedDict):
+    """An article that readers no longer see."""
+
+    article_id: Id
+    board_id: Id
+    created_at: Time
+    version: Version
+
+
+class Hidden(Removed):
+    """An article that staff have hidden, and may show again."""
+
+    reason: Annotated[str, Rules(min_length=1, max_length=200)]
+
+
+class Likes(TypedDict):
+    """The number of an article's likes."""
+
+    article_id: Id
+    like_count: Count
+    like_version: Version
+
+
+class LikeChanged(Likes):
+    """The number of an article's likes, after a user has given or taken back one."""
+
+    user_id: Id
+
+
+class Views(TypedDict):
+    """The number of an article's views."""
+
+    article_id: Id
+    view_count: Count
+    view_version: Version
+
+
+class Moderated(TypedDict):
+    """Whether an article is locked and pinned."""
+
+    article_id: Id
+    locked: bool
+    pinned: bool
+    moderation_version: Version
+
+
+class Votes(TypedDict):
+    """The number of people who have voted in an article's poll."""
+
+    article_id: Id
+    voter_count: Count
+    vote_version: Version
+
+
+CREATED = EventType("article.created", Written, topic=ARTICLE_TOPIC, key="article_id")
+UPDATED = EventType("article.updated", Written, topic=ARTICLE_TOPIC, key="article_id")
+DELETED = EventType("article.deleted", Removed, topic=ARTICLE_TOPIC, key="article_id")
+HIDDEN = EventType("article.hidden", Hidden, topic=ARTICLE_TOPIC, key="article_id")
+LIKED = EventType("article.liked", LikeChanged, topic=ARTICLE_TOPIC, key="article_id")
+UNLIKED = EventType("article.unliked", LikeChanged, topic=ARTICLE_TOPIC, key="article_id")
+# The web service publishes this one, because it counts the views.
+VIEWED = EventType("article.viewed", Views, topic=ARTICLE_TOPIC, key="article_id")
+MODERATED = EventType("article.moderated", Moderated, topic=ARTICLE_TOPIC, key="article_id")
+# Only a republish (which writes the database's current state to Kafka again) sends this.
+LIKES_COUNTED = EventType("article.likes-counted", Likes, topic=ARTICLE_TOPIC, key="article_id")
+VOTED = EventType("article.voted", Votes, topic=ARTICLE_TOPIC, key="article_id")
+DECIDED = EventType("article.decided", Decided, topic=ARTICLE_TOPIC, key="decision_id")

@@ -1,49 +1,58 @@
 """The catalog of all event types: the topic, the subject, the schemas and the upcasters of each.
 
-`CATALOG` maps the name of a type to its `servicekit.envelope.Kind`. The schema of version N of a type is the file
-`schemas/TYPE.vN.json`. README.md of this package says which changes of a schema are compatible.
+`CATALOG` maps the name of a type to its `servicekit.envelope.Kind`. It has every `EventType` that `article`, `comment` and
+`user` declare, and the JSON Schemas follow from those. README.md of this package says which changes are compatible.
 
 Validation is stricter than the default of `jsonschema`: a pattern has to match the whole string (Python's `$` would allow a final
 newline), 1.0 is not an integer, and the format `date-time` is checked.
 """
 
-import json
 import re
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import cache, partial
-from importlib.resources import files
 from typing import Any
 
 from jsonschema import Draft202012Validator, FormatChecker, ValidationError
 from jsonschema.protocols import Validator
 from jsonschema.validators import extend
-from servicekit.envelope import KINDS, SOURCES, Kind, Upcaster
+from servicekit.envelope import KINDS, SOURCES, EventType, Kind, Upcaster
 
-from board_events import article, comment, user
+from board_events import article, comment, json_schema, user
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
 
+_DECLARED: dict[str, EventType[Any]] = {
+    str(value): value for module in (article, comment, user) for value in vars(module).values() if isinstance(value, EventType)
+}
 # The types that have more than one version. The first function converts data of version 1 to version 2, the second converts that
 # to version 3, and so on. Decoding applies them, so a consumer only ever sees the newest version.
 UPCASTERS: dict[str, tuple[Upcaster, ...]] = {}
 
 
-def _kinds(topic: str, subject: str, *types: str) -> dict[str, Kind]:
-    """Describe event types that share a topic and a subject. The subject (such as "article") is what their key identifies."""
-    kinds = {}
-    for name in types:
-        upcasters = UPCASTERS.get(name, ())
-        versions = tuple(range(1, len(upcasters) + 2))
-        kinds[name] = Kind(topic, PARTITIONS, subject, partial(validator, name), versions, upcasters)
-    return kinds
+def _kind(event_type: EventType[Any]) -> Kind:
+    versions = tuple(range(1, len(event_type.data_types) + 1))
+    upcasters = UPCASTERS.get(event_type, ())
+    if len(upcasters) != len(versions) - 1:
+        raise ValueError(f"{event_type} needs one function for each older version in UPCASTERS of board_events/catalog.py")
+    newest = event_type.data_types[-1]
+    return Kind(
+        topic=event_type.topic,
+        partitions=PARTITIONS,
+        subject=event_type.key.removesuffix("_id"),
+        validator=partial(validator, event_type),
+        versions=versions,
+        upcasters=upcasters,
+        declared_in=f"{newest.__name__} in libs/events/src/{newest.__module__.replace('.', '/')}.py",
+    )
 
 
 @cache
 def schema(event_type: str, version: int) -> dict[str, Any]:
     """Return the JSON Schema for the data of an event type in one version. Raises FileNotFoundError if there is none."""
-    text = files("board_events").joinpath(f"schemas/{event_type}.v{version}.json").read_text(encoding="utf-8")
-    found: dict[str, Any] = json.loads(text)
-    return found
+    data_types = _DECLARED[event_type].data_types if event_type in _DECLARED else ()
+    if not 1 <= version <= len(data_types):
+        raise FileNotFoundError(f"no file of board_events declares version {version} of {event_type}")
+    return json_schema.of_data(data_types[version - 1], title=f"The data of {event_type}, version {version}")
 
 
 @cache
@@ -99,16 +108,7 @@ _Strict = extend(  # type: ignore[no-untyped-call]
     type_checker=Draft202012Validator.TYPE_CHECKER.redefine("integer", lambda checker, value: type(value) is int),
 )
 
-CATALOG: dict[str, Kind] = {
-    **_kinds(ARTICLE_TOPIC, "article", article.CREATED, article.UPDATED, article.DELETED, article.HIDDEN),
-    **_kinds(ARTICLE_TOPIC, "article", article.LIKED, article.UNLIKED, article.VIEWED),
-    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED, article.LIKES_COUNTED, article.VOTED),
-    **_kinds(ARTICLE_TOPIC, "decision", article.DECIDED),
-    **_kinds(COMMENT_TOPIC, "decision", comment.DECIDED),
-    **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED),
-    **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
-    **_kinds(USER_TOPIC, "decision", user.DECIDED),
-}
+CATALOG: dict[str, Kind] = {name: _kind(event_type) for name, event_type in _DECLARED.items()}
 KINDS.update(CATALOG)  # servicekit's registry, which encoding and decoding consult
 # The services that publish on each topic. The web service (`user.SOURCE`) also publishes the views of articles.
 SOURCES.update({ARTICLE_TOPIC: (article.SOURCE, user.SOURCE), COMMENT_TOPIC: (comment.SOURCE,), USER_TOPIC: (user.SOURCE,)})

@@ -1,4 +1,4 @@
-"""The names of the events about comments, on comment-topic. The comment service publishes them.
+"""The events about comments, on comment-topic. The comment service publishes them.
 
 All comments of one article are one aggregate (one versioned unit), `article-comments`, keyed by the article's id. Its version
 grows with each created, edited or deleted comment, and every event carries the total number of comments.
@@ -7,9 +7,58 @@ When staff hide a comment, consumers get `comment.deleted`. When staff restore i
 `comment.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision.
 """
 
+from typing import TypedDict
+
+from servicekit.envelope import EventType
+
+from board_events.decision import Decided
+from board_events.fields import CommentTexts
+from board_events.topics import COMMENT_TOPIC
+from board_events.values import Count, Id, Time, Version
+
 SOURCE = "board/comment"
-COMMENTS = "article-comments"
-CREATED, UPDATED, DELETED = "comment.created", "comment.updated", "comment.deleted"
-DECISION, DECIDED = "decision", "comment.decided"
-# Only a republish (which writes the database's current state to Kafka again) sends this. It has the count and the latest time.
-COUNTED = "comment.counted"
+COMMENTS, DECISION = "article-comments", "decision"  # The names of the aggregates.
+
+
+class Thread(TypedDict):
+    """The number of an article's comments. Every event about a comment has these fields."""
+
+    article_id: Id
+    comment_count: Count
+    comment_version: Version
+
+
+class Created(Thread, CommentTexts):
+    """A new comment, or one that staff have restored."""
+
+    comment_id: Id
+    parent_id: Id | None
+    writer_id: Id
+    created_at: Time
+
+
+class Updated(Thread, CommentTexts):
+    """An edited comment."""
+
+    comment_id: Id
+    modified_at: Time
+
+
+class Deleted(Thread):
+    """A comment that was deleted or hidden."""
+
+    comment_id: Id
+
+
+class Counted(Thread):
+    """The number of an article's comments, and the time of the latest one."""
+
+    last_comment_at: Time | None
+
+
+DECIDED = EventType("comment.decided", Decided, topic=COMMENT_TOPIC, key="decision_id")
+CREATED = EventType("comment.created", Created, topic=COMMENT_TOPIC, key="article_id")
+UPDATED = EventType("comment.updated", Updated, topic=COMMENT_TOPIC, key="article_id")
+DELETED = EventType("comment.deleted", Deleted, topic=COMMENT_TOPIC, key="article_id")
+# Only a republish (which writes the database's current state to Kafka again) sends this.
+COUNTED = EventType("comment.counted", Counted, topic=COMMENT_TOPIC, key="article_id")

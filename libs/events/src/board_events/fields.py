@@ -1,15 +1,17 @@
 """The fields of a post and of a comment, declared once for all services. The APIs and the events call a post an article.
 
 Code that handles everything a person wrote loops over the tuples at the end of this module: publishing, republishing, importing,
-erasing, exporting, indexing and listing. Models, serializers, schemas, forms and templates name each field themselves, and the
-`test_fields.py` of each package fails when one of them lacks a field. docs/add-a-field.md has the steps.
+erasing, exporting, indexing and listing. The events inherit the texts. Models, serializers, forms and templates name each field
+themselves, and the `test_fields.py` of each package fails when one of them lacks a field. docs/add-a-field.md has the steps.
 
 A "text" is a field that the author writes. A new one must be `NotRequired`, because older events, and the responses of a service
 that is not upgraded yet, lack it. A missing text means the same as an empty one.
 """
 
 from collections.abc import Mapping
-from typing import Any, TypedDict
+from typing import Annotated, Any, TypedDict, cast
+
+from board_events.values import Rules
 
 Poll = dict[str, Any]  # Has `question`, `options`, `multiple`, `names_shown` and `closes_at`, and no votes.
 
@@ -17,13 +19,13 @@ Poll = dict[str, Any]  # Has `question`, `options`, `multiple`, `names_shown` an
 class PostHeadings(TypedDict):
     """The one-line texts above the content of a post. Lists have them too."""
 
-    title: str
+    title: Annotated[str, Rules(min_length=1, max_length=200)]
 
 
 class PostTexts(PostHeadings):
     """Everything that the author of a post writes."""
 
-    content: str
+    content: Annotated[str, Rules(max_length=65_536)]
 
 
 class PostSummary(PostHeadings):
@@ -54,7 +56,7 @@ class Post(PostSummary, PostTexts):
 class CommentTexts(TypedDict):
     """Everything that the author of a comment writes."""
 
-    content: str
+    content: Annotated[str, Rules(min_length=1, max_length=4096)]
 
 
 class Comment(CommentTexts):
@@ -81,12 +83,13 @@ OPTIONAL_POST_TEXTS = tuple(name for name in POST_TEXTS if name in PostTexts.__o
 OPTIONAL_COMMENT_TEXTS = tuple(name for name in COMMENT_TEXTS if name in CommentTexts.__optional_keys__)
 
 
-def post_texts(values: Mapping[str, Any]) -> dict[str, str]:
+def post_texts(values: Mapping[str, Any]) -> PostTexts:
     """Pick the texts of a post from `values`, in the form that events have.
 
     An optional text that is missing or empty is left out. So a post without it has the same event as before the field existed.
     """
-    return {name: values[name] for name in POST_TEXTS if name not in OPTIONAL_POST_TEXTS or values.get(name)}
+    texts = {name: values[name] for name in POST_TEXTS if name not in OPTIONAL_POST_TEXTS or values.get(name)}
+    return cast("PostTexts", texts)
 
 
 def poll_text(poll: Poll | None) -> str:
@@ -96,6 +99,7 @@ def poll_text(poll: Poll | None) -> str:
     return "\n".join([poll["question"], *poll["options"]])
 
 
-def comment_texts(values: Mapping[str, Any]) -> dict[str, str]:
+def comment_texts(values: Mapping[str, Any]) -> CommentTexts:
     """Pick the texts of a comment from `values`. An optional text that is missing or empty is left out."""
-    return {name: values[name] for name in COMMENT_TEXTS if name not in OPTIONAL_COMMENT_TEXTS or values.get(name)}
+    texts = {name: values[name] for name in COMMENT_TEXTS if name not in OPTIONAL_COMMENT_TEXTS or values.get(name)}
+    return cast("CommentTexts", texts)

@@ -1,4 +1,4 @@
-"""The names of the events about accounts, on user-topic. The web service stores the accounts and publishes these events.
+"""The events about accounts, on user-topic. The web service stores the accounts and publishes these events.
 
 - `user.updated` has the account's state after a decision of staff: whether it is staff, and whether it is suspended. A suspension
   ends at `suspended_until`, without another event.
@@ -7,7 +7,46 @@
   the decision.
 """
 
+from typing import Annotated, TypedDict
+
+from servicekit.envelope import EventType
+
+from board_events.decision import Decided
+from board_events.topics import USER_TOPIC
+from board_events.values import Id, Rules, Time, Version
+
 SOURCE = "board/web"
-USER = "user"
-CREATED, UPDATED, DELETED = "user.created", "user.updated", "user.deleted"
-DECISION, DECIDED = "decision", "user.decided"
+USER, DECISION = "user", "decision"  # The names of the aggregates.
+
+
+class Created(TypedDict):
+    """A new account."""
+
+    user_id: Id
+    name: Annotated[str, Rules(min_length=1, max_length=64)]
+    created_at: Time
+    version: Version
+
+
+class Updated(TypedDict):
+    """Whether an account is staff, and whether it is suspended."""
+
+    user_id: Id
+    is_staff: bool
+    suspended_reason: Annotated[str, Rules(description="Empty when the account is not suspended.", max_length=200)]
+    suspended_until: Annotated[Time | None, Rules(description="Null for a suspension without an end.")]
+    staff_id: Annotated[Id | None, Rules(description="Who decided; null for the operator.")]
+    version: Version
+
+
+class Deleted(TypedDict):
+    """A deleted account."""
+
+    user_id: Id
+    version: Version
+
+
+CREATED = EventType("user.created", Created, topic=USER_TOPIC, key="user_id")
+UPDATED = EventType("user.updated", Updated, topic=USER_TOPIC, key="user_id")
+DELETED = EventType("user.deleted", Deleted, topic=USER_TOPIC, key="user_id")
+DECIDED = EventType("user.decided", Decided, topic=USER_TOPIC, key="decision_id")

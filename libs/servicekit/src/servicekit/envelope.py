@@ -14,14 +14,32 @@ import uuid
 from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, cast
 
 from django.core.serializers.json import DjangoJSONEncoder
 
 if TYPE_CHECKING:
+    import typing_extensions
     from jsonschema.protocols import Validator
 
-__all__ = ["KINDS", "BadEvent", "Envelope", "Kind", "NewerVersion", "UnknownType", "Upcaster", "decode", "encode", "format_time"]
+    # The default lets a bare `Envelope` stand for an event of any type. Python's own TypeVar takes one only from 3.13 on.
+    Data_co = typing_extensions.TypeVar("Data_co", covariant=True, default=Any)
+else:
+    Data_co = TypeVar("Data_co", covariant=True)
+
+__all__ = [
+    "KINDS",
+    "BadEvent",
+    "Envelope",
+    "EventType",
+    "Kind",
+    "NewerVersion",
+    "UnknownType",
+    "Upcaster",
+    "decode",
+    "encode",
+    "format_time",
+]
 
 SPEC_VERSION = "1.0"
 # In the Kafka binding of CloudEvents, this content type says that the record's value is the whole event (structured mode).
@@ -33,6 +51,29 @@ _NOT_JSON = (TypeError, ValueError, RecursionError)
 _PATH_DEPTH_MAX = 8  # Limits the search for the path of a bad value, which would not end in data that contains itself.
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
 Upcaster = Callable[[dict[str, Any]], dict[str, Any]]  # Converts the data of an event to the next version of its schema.
+
+
+class EventType(str, Generic[Data_co]):
+    """The name of an event type, such as "article.liked", which also tells mypy the `TypedDict` of the event's data.
+
+    It is a `str`, and equal to its name. `key` is the field of the data that becomes the record's key: `<subject>_id`.
+    If the data has changed incompatibly, `older` has the types of the earlier versions, from version 1 on.
+    """
+
+    topic: str
+    key: str
+    data_types: tuple[type, ...]  # One for each version, and the newest last.
+
+    def __new__(cls, name: str, data: type[Data_co], *, topic: str, key: str, older: tuple[type, ...] = ()) -> Self:
+        if not key.endswith("_id"):
+            raise ValueError(f"the key of {name} must be a field whose name ends in _id, found {key!r}")
+        event_type = super().__new__(cls, name)
+        event_type.topic, event_type.key, event_type.data_types = topic, key, (*older, data)
+        return event_type
+
+    def __reduce__(self) -> tuple[type[str], tuple[str]]:
+        """Let `copy` and `pickle` treat this as the plain name."""
+        return str, (str(self),)
 
 
 @dataclass(frozen=True)
@@ -47,6 +88,7 @@ class Kind:
     versions: tuple[int, ...] = (1,)  # The supported versions of the data.
     # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
     upcasters: tuple[Upcaster, ...] = ()
+    declared_in: str = ""  # Where the fields of the data are declared, for the error that a publisher gets.
 
     def __iter__(self) -> Iterator[int]:
         """Iterate over the versions, for programs that treat an entry of `board_events.catalog.CATALOG` as a tuple of them."""
@@ -93,8 +135,9 @@ def topic_of(event_type: str, topic: str | None) -> str:
 class BadEvent(Exception):
     """An event is invalid. The message says why, and the attribute `field` names the field."""
 
-    def __init__(self, field: str, problem: str) -> None:
-        super().__init__(f"{field}: {problem}"[:ERROR_TEXT_MAX])
+    def __init__(self, field: str, problem: str, advice: str = "") -> None:
+        # The problem may quote a long value, so it is cut and the advice is kept.
+        super().__init__(f"{field}: {problem}"[: ERROR_TEXT_MAX - len(advice)] + advice)
         self.field = field
 
 
@@ -114,13 +157,13 @@ class NewerVersion(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Envelope:
+class Envelope(Generic[Data_co]):
     """One event, as a handler receives it.
 
     - `id` identifies the event among those of its `source`, which names the publisher.
     - `type` says what has happened, and `time` when.
     - `subject` is the id of the thing that the event is about, and the key of its record.
-    - `data` is the payload, and `dataversion` is the version of its schema.
+    - `data` is the payload, and `dataversion` is the version of its schema. In an `Envelope[T]` it has the type `T`.
     - `aggregate` and `aggregateversion` are the changed object and its new version, by which a consumer can recognize an outdated
       event. Only types in `KINDS` must have them.
     - `correlationid` is the id of the request that led to the event. It also appears in the logs.
@@ -140,7 +183,7 @@ class Envelope:
     aggregate: str | None
     aggregateversion: int | None
     correlationid: str
-    data: dict[str, Any]
+    data: Data_co
     causationid: str | None = None
     republished: datetime | None = None
     topic: str | None = field(default=None, compare=False)
@@ -156,7 +199,8 @@ def encode(envelope: Envelope) -> bytes:
     """Serialize an event as the value of a Kafka record. Raises BadEvent if readers would reject it."""
     kind = KINDS.get(envelope.type)
     if kind is not None:
-        _check_data(kind, envelope.dataversion, envelope.data)
+        advice = f"; the fields are declared by {kind.declared_in}" if kind.declared_in else ""
+        _check_data(kind, envelope.dataversion, envelope.data, advice)
     fields = {
         "specversion": SPEC_VERSION,
         "id": envelope.id,
@@ -284,11 +328,11 @@ def parse_object(value: bytes | None) -> dict[str, Any]:
     return fields
 
 
-def _check_data(kind: Kind, version: int, data: Any) -> None:
+def _check_data(kind: Kind, version: int, data: Any, advice: str = "") -> None:
     error = next(iter(kind.validator(version).iter_errors(data)), None)
     if error is not None:
         where = ".".join(["data", *map(str, error.absolute_path)])
-        raise BadEvent(where, error.message)
+        raise BadEvent(where, error.message, advice)
 
 
 def _time(text: str, field: str = "time") -> datetime:

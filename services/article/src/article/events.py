@@ -1,8 +1,8 @@
-"""Builds the events of this service from its model instances. Their schemas are in `board_events`.
+"""Builds the events of this service from its model instances. `board_events.article` declares their types.
 
-These functions only build an event; the caller passes it to `publish` inside its transaction. Ids are strings in events, because
-JavaScript's numbers cannot hold 64 bits. `aggregate` is the name and value of the version counter by which consumers order the
-event. `reading` is who may read the article's board. A `Decision` is an entry of the moderation log.
+These functions only build an event; the caller passes it to `publish` inside its transaction. `aggregate` is the name and value
+of the version counter by which consumers order the event. `reading` is who may read the article's board. A `Decision` is an entry
+of the moderation log.
 """
 
 from board_events import article as types
@@ -16,50 +16,60 @@ from article.models import Article, Tombstone
 
 
 def created(article: Article, reading: str = EVERYBODY) -> NewEvent:
-    return _content(types.CREATED, article, reading)
+    data = _written(article, reading)
+    return NewEvent(types.CREATED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def updated(article: Article, reading: str = EVERYBODY) -> NewEvent:
     """Build the event for the article's current state. For a hidden article that is `article.hidden`, which has no text."""
     if article.hidden_reason:
-        return _without_content(types.HIDDEN, article, reason=article.hidden_reason)
-    return _content(types.UPDATED, article, reading)
+        return _hidden(article)
+    data = _written(article, reading)
+    return NewEvent(types.UPDATED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
-def _content(event_type: str, article: Article, reading: str) -> NewEvent:
-    data = {
+def _written(article: Article, reading: str) -> types.Written:
+    data: types.Written = {
         "article_id": str(article.id),
         "board_id": str(article.board_id),
-        **post_texts(vars(article)),
+        "title": article.title,
+        "content": article.content,
         "writer_id": str(article.writer_id),
         "created_at": format_time(article.created_at),
         "modified_at": format_time(article.modified_at),
         "version": article.version,
-        **({"has_poll": True, "poll_text": poll_text(article.poll)} if article.has_poll else {}),
-        **({"reading": reading} if reading != EVERYBODY else {}),
     }
-    return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+    if article.has_poll:
+        data["has_poll"] = True
+        data["poll_text"] = poll_text(article.poll)
+    if reading != EVERYBODY:
+        data["reading"] = reading
+    return {**data, **post_texts(vars(article))}  # This adds any optional texts that `board_events.fields` declares.
 
 
 def deleted(article: Article | Tombstone) -> NewEvent:
     """Build `article.deleted`. The caller has already raised `version`, so that the deletion is the article's newest event."""
-    return _without_content(types.DELETED, article)
+    data = _removed(article)
+    return NewEvent(types.DELETED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
-def _without_content(event_type: str, article: Article | Tombstone, **more: str) -> NewEvent:
-    data = {
+def _hidden(article: Article) -> NewEvent:
+    data: types.Hidden = {**_removed(article), "reason": article.hidden_reason}
+    return NewEvent(types.HIDDEN, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+
+
+def _removed(article: Article | Tombstone) -> types.Removed:
+    return {
         "article_id": str(article.id),
         "board_id": str(article.board_id),
         "created_at": format_time(article.created_at),
         "version": article.version,
-        **more,
     }
-    return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
     """Build `article.liked` or `article.unliked`. It has the total count, so a consumer that gets it twice is still right."""
-    data = {
+    data: types.LikeChanged = {
         "article_id": str(article.id),
         "user_id": str(user_id),
         "like_count": article.like_count,
@@ -70,19 +80,25 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
 
 
 def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Only a republish sends this; it names no user.
-    data = {"article_id": str(article_id), "like_count": count, "like_version": version}
+    data: types.Likes = {"article_id": str(article_id), "like_count": count, "like_version": version}
     return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
 
 
 def voted(article: Article) -> NewEvent:
     version = article.vote_version
-    data = {"article_id": str(article.id), "voter_count": article.count_voters() if version else 0, "vote_version": version}
+    voter_count = article.count_voters() if version else 0
+    data: types.Votes = {"article_id": str(article.id), "voter_count": voter_count, "vote_version": version}
     return NewEvent(types.VOTED, article.id, data, source=types.SOURCE, aggregate=(types.VOTES, version))
 
 
 def moderated(article: Article) -> NewEvent:
     version = article.moderation_version
-    data = {"article_id": str(article.id), "locked": article.locked, "pinned": article.pinned, "moderation_version": version}
+    data: types.Moderated = {
+        "article_id": str(article.id),
+        "locked": article.locked,
+        "pinned": article.pinned,
+        "moderation_version": version,
+    }
     return NewEvent(types.MODERATED, article.id, data, source=types.SOURCE, aggregate=(types.MODERATION, version))
 
 

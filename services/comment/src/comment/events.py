@@ -1,11 +1,9 @@
-"""Builds the Kafka events of this service from its model instances. Their schemas are in `board_events`.
+"""Builds the Kafka events of this service from its model instances. `board_events.comment` declares their types.
 
 Consumers must not keep a text that staff have hidden, so the event of a hidden comment is always `comment.deleted`. `thread` has
 the article's comment count, and the version by which consumers order its events (the `aggregate`). `counted` is sent only when
 the database's state is republished to Kafka. A `Decision` is an entry of the moderation log; it never changes, so has version 1.
 """
-
-from typing import Any
 
 from board_events import comment as types
 from board_events.fields import comment_texts
@@ -19,7 +17,7 @@ from comment.models import Comment, Thread
 def created(comment: Comment, thread: Thread) -> NewEvent:
     if comment.hidden_reason:
         return deleted(comment, thread)
-    data: dict[str, Any] = {
+    data: types.Created = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
         "parent_id": str(comment.parent_id) if comment.parent_id is not None else None,
@@ -36,7 +34,7 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
     if comment.hidden_reason:
         return deleted(comment, thread)
     assert comment.modified_at is not None
-    data: dict[str, Any] = {
+    data: types.Updated = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
         **comment_texts(vars(comment)),
@@ -48,7 +46,7 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
 
 
 def deleted(comment: Comment, thread: Thread) -> NewEvent:
-    data: dict[str, Any] = {
+    data: types.Deleted = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
         "comment_count": thread.comment_count,
@@ -58,7 +56,7 @@ def deleted(comment: Comment, thread: Thread) -> NewEvent:
 
 
 def counted(thread: Thread) -> NewEvent:
-    data: dict[str, Any] = {
+    data: types.Counted = {
         "article_id": str(thread.article_id),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
@@ -67,7 +65,7 @@ def counted(thread: Thread) -> NewEvent:
     return _event(types.COUNTED, thread, data)
 
 
-def _event(event_type: str, thread: Thread, data: dict[str, Any]) -> NewEvent:
+def _event(event_type: str, thread: Thread, data: types.Thread) -> NewEvent:
     aggregate = (types.COMMENTS, thread.comment_version)
     return NewEvent(event_type, thread.article_id, data, source=types.SOURCE, aggregate=aggregate)
 

@@ -3,7 +3,7 @@
 import logging
 import re
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -39,7 +39,7 @@ class NewEvent:
 
     - `type` names what has happened, such as `"order.placed"`.
     - `subject` is the id of the thing that the event is about. It is the record's key, and so chooses the partition.
-    - `data` is the payload, a JSON object.
+    - `data` is the payload, a JSON object: a `dict`, which may be a `TypedDict`.
     - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
     - `source` names the publisher. It defaults to the service's name.
     - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event. It may
@@ -49,7 +49,7 @@ class NewEvent:
 
     type: str
     subject: str | int | uuid.UUID
-    data: dict[str, Any]
+    data: Mapping[str, Any]
     topic: str | None = None
     source: str | None = None
     aggregate: tuple[str, int] | str | None = None

@@ -8,7 +8,7 @@ from board_web.accounts.models import User
 
 
 def created(user: User) -> NewEvent:
-    data = {
+    data: types.Created = {
         "user_id": str(user.id),
         "name": user.name,
         "created_at": format_time(user.created_at),
@@ -19,7 +19,7 @@ def created(user: User) -> NewEvent:
 
 def deleted(user_id: int, version: int) -> NewEvent:
     """Build the event of a deletion. `version` must be higher than that of every other event of this account."""
-    data = {"user_id": str(user_id), "version": version}
+    data: types.Deleted = {"user_id": str(user_id), "version": version}
     return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
 
 
@@ -31,7 +31,7 @@ def state(user: User) -> list[NewEvent]:
 def updated(user: User, *, staff_id: int | None = None) -> NewEvent:
     """Build the event with the account's staff and suspension status. `staff_id` is the deciding member of staff, if any."""
     until = user.suspended_until if user.is_suspended else None
-    data = {
+    data: types.Updated = {
         "user_id": str(user.id),
         "is_staff": user.is_staff,
         "suspended_reason": user.suspended_reason if user.is_suspended else "",

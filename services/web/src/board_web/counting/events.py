@@ -8,5 +8,5 @@ from board_web.counting.models import Views
 
 
 def viewed(views: Views) -> NewEvent:
-    data = {"article_id": str(views.article_id), "view_count": views.view_count, "view_version": views.view_version}
+    data: types.Views = {"article_id": str(views.article_id), "view_count": views.view_count, "view_version": views.view_version}
     return NewEvent(types.VIEWED, views.article_id, data, source=SOURCE, aggregate=(types.VIEWS, views.view_version))

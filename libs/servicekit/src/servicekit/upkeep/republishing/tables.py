@@ -96,7 +96,7 @@ class LoggedPart:
 def fact_of(table: "Table", event: NewEvent) -> Fact:
     """Return the fact in a new event, after converting it to the newest schema version, as was done with the log's events."""
     kind = KINDS.get(event.type)  # the type's registered schema, whose `upcast` returns (version, data)
-    return table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
+    return table.fact(event.type, kind.upcast(event.dataversion, dict(event.data))[1] if kind else event.data)
 
 
 class Logged:
