@@ -30,7 +30,7 @@ PLAIN = (
 )
 # Django packages get one mypy run each, because each service has its own settings module.
 DJANGO = {
-    "libs/servicekit/src libs/events/src/board_rules": "sample_service.settings",
+    "libs/servicekit/src libs/events/src/board_rules libs/events/tests/mistakes.py": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
 TEMPLATES = sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))

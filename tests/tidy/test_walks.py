@@ -23,7 +23,7 @@ REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 QUOTATION = re.compile(r"# ([\w./-]+\.py):([\w.]+)\n(.*)", re.S)
 MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
-SERVICES = ("services/article/src", "services/read-view/src")
+SERVICES = ("services/article/src", "services/read-view/src", "services/popular/src")
 ENGLISH_TOUR, KOREAN_TOUR = "docs/tours/event.md", "docs/tours/event.ko.md"
 PAGES = ("docs/broker.md", "docs/board.md", ENGLISH_TOUR, KOREAN_TOUR)
 WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in (*PAGES, "ARCHITECTURE.md")}

@@ -3,13 +3,16 @@
 `ranked` returns the ids in an index, best first.
 """
 
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
+from board_cli.services import SERVICES
 from event_histories import History, deliveries, histories
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
+from popular import consumers
 from popular.projection import SHAPE
 from reading_suite import Feed, contents, ranked
 from servicekit.consuming.projecting import configured_projection
@@ -74,3 +77,12 @@ def test_outdated_event_changes_nothing_but_advances_the_offset(client, feed, st
 def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of popular"
     assert configured_projection().topics == ["article-topic", "comment-topic"]
+    assert configured_projection().topics == consumers.group.topics == list(SERVICES["popular"].reads)
+
+
+def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypatch) -> None:
+    settings.PROJECTION = "popular.projection.make_projection"
+    assert configured_projection() is consumers.PROJECTION
+    other = replace(consumers.PROJECTION, shape=SHAPE + 1)
+    monkeypatch.setattr(consumers, "PROJECTION", other)
+    assert configured_projection() is other

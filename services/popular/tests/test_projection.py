@@ -15,19 +15,19 @@ import pytest
 from event_histories import History, deliveries, histories, id_of
 from hypothesis import given
 from hypothesis import strategies as st
-from popular import projection
-from servicekit.consuming.store import Document
+from popular import consumers, projection
+from popular.documents import Document
 from servicekit.envelope import Envelope
 from servicekit.ids import IMPORT_MARK
 
 SEOUL = ZoneInfo("Asia/Seoul")
 
 
-def document(events: list[Envelope], zone: ZoneInfo = SEOUL) -> Document:
+def document(events: list[Envelope]) -> Document:
     """Apply the events in this order to an empty document, and return the result."""
     found: Document | None = None
     for event in events:
-        found = projection.handlers(zone)[event.type](found or {}, event)
+        found = consumers.group.handlers[event.type](found or {}, event)
     assert found is not None
     return found
 
@@ -113,12 +113,15 @@ def test_events_after_the_day_of_creation_are_not_stored() -> None:
         ("Asia/Seoul", "2026-03-08T00:30:00+09:00", "2026-03-08T14:59:59+00:00", "2026-03-08T15:00:00+00:00"),
     ],
 )
-def test_days_follow_the_time_zone_across_daylight_saving_changes(zone: str, created: str, same_day: str, next_day: str) -> None:
+def test_days_follow_the_time_zone_across_daylight_saving_changes(
+    settings, zone: str, created: str, same_day: str, next_day: str
+) -> None:
     history = History("100")
     history.create(datetime.fromisoformat(created))
     history.like(datetime.fromisoformat(same_day))
     history.like(datetime.fromisoformat(next_day))
-    found = document(history.events, ZoneInfo(zone))
+    settings.BOARD_ZONE = zone
+    found = document(history.events)
     assert found["content"]["day"] == created[:10]
     assert projection.counts(found) == (1, 0, 0)
 
@@ -172,7 +175,7 @@ def test_an_article_that_is_restored_on_another_board_has_its_points_again() -> 
 def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
     """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
     assert projection.SHAPE == 5
-    assert sorted(projection.handlers(SEOUL)) == [
+    assert sorted(consumers.group.handlers) == [
         "article.created",
         "article.deleted",
         "article.hidden",
@@ -193,3 +196,15 @@ def test_imported_article_is_in_no_ranking(article_id: str, score: int | None) -
     data = {"id": article_id, "board_id": "1", "title": "t", "writer_id": "5", "version": 1, "created_at": "2026-03-02T00:00:00Z"}
     found = projection.take_content({"likes": {"2026-03-02": [2, 2]}}, data, SEOUL, deleted=False)
     assert projection.change(found).places == {"day:2026-03-02": score}
+
+
+def test_the_released_handlers_for_a_zone_do_what_the_consumers_do() -> None:
+    history, released = History(id_of(seoul(1, "12:00"))), projection.handlers(SEOUL)
+    for act in (history.create, history.like, history.comment, history.view, history.update, history.hide):
+        act()
+    assert released.keys() == consumers.group.handlers.keys()
+    found: Document = {}
+    for count, event in enumerate(history.events, start=1):
+        found = released[event.type](found, event)
+        assert found == document(history.events[:count])
+    assert projection.counts(found) == (1, 1, 1)

@@ -17,7 +17,7 @@ from event_histories import History, histories
 from fake_owners import FakeOwners, article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
-from popular import projection, tasks
+from popular import consumers, projection, tasks
 from popular.comparison import Rules
 from popular.projection import SHAPE
 from reading_suite import Feed, contents
@@ -147,7 +147,7 @@ def test_expected_document_equals_the_one_built_from_all_events(history: History
     """The comparison finds nothing to repair in a correct document, on the day of its last event or on any later day."""
     document = None
     for event in history.events:
-        document = projection.handlers(SEOUL)[event.type](document or {}, event)
+        document = consumers.group.handlers[event.type](document or {}, event)
     answers = {"article": None if history.deleted else article_state(history), "comments": comment_count(history)}
     last = history.now.astimezone(SEOUL).date() + timedelta(days=days)
     assert Rules(SEOUL, lambda: last).expected(document, answers) == document

@@ -3,11 +3,14 @@
 `joined(id, name)` is the event of a new account.
 """
 
+from dataclasses import replace
+
 import pytest
 from event_histories import History, deliveries, histories, joined
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
+from read_view import consumers
 from read_view.projection import SHAPE
 from reading_suite import Feed, contents
 from servicekit.consuming.projecting import configured_projection
@@ -49,3 +52,12 @@ def test_user_and_article_with_the_same_id_have_separate_documents(feed, store) 
 def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of read-view"
     assert configured_projection().topics == ["article-topic", "comment-topic", "user-topic"]
+    assert configured_projection().topics == consumers.group.topics
+
+
+def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypatch) -> None:
+    settings.PROJECTION = "read_view.projection.make_projection"
+    assert configured_projection() is consumers.PROJECTION
+    other = replace(consumers.PROJECTION, shape=SHAPE + 1)
+    monkeypatch.setattr(consumers, "PROJECTION", other)
+    assert configured_projection() is other

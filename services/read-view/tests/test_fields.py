@@ -1,7 +1,7 @@
 """Every field that `board_events.fields` declares for the lists of posts is in the projection and in the API's description.
 
 `PostSummary` declares the fields of a list item, and POST_HEADINGS names the typed texts among them, such as the title.
-`History(...).create` builds an article's creation event, `projection.written` turns it into the stored document, and
+`History(...).create` builds an article's creation event, `consumers.written` turns it into the stored document, and
 `projection.summary` turns that into a list item.
 """
 
@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from board_events.fields import POST_HEADINGS, PostSummary
 from event_histories import BEGIN, History
-from read_view import api, projection
+from read_view import api, consumers, projection
 
 
 def test_a_list_has_every_field() -> None:
     created, headings = History("100", "1").create(BEGIN), {name: f"the {name}" for name in POST_HEADINGS}
-    summary = projection.summary("100", projection.written({}, replace(created, data=created.data | headings)), None)
+    summary = projection.summary("100", consumers.written({}, replace(created, data=created.data | headings)), None)
     assert set(PostSummary.__annotations__) <= set(summary), "summary() in projection.py lacks a field"
     assert {name: summary[name] for name in POST_HEADINGS} == headings
 

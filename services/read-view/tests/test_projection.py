@@ -17,14 +17,14 @@ from event_histories import BEGIN, History, deliveries, histories, joined, left
 from fake_owners import article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
-from read_view import projection
-from servicekit.consuming.store import Document
+from read_view import consumers, projection
+from read_view.documents import Document
 from servicekit.envelope import Envelope, format_time
 from servicekit.ids import IMPORT_MARK
 
 
 def apply(document: Document | None, event: Envelope) -> Document:
-    return projection.HANDLERS[event.type](document or {}, event)
+    return consumers.group.handlers[event.type](document or {}, event)
 
 
 def document(events: list[Envelope]) -> Document:
@@ -201,7 +201,7 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
     """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
     assert 9 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
-    assert sorted(projection.HANDLERS) == [
+    assert sorted(consumers.group.handlers) == [
         "article.created",
         "article.deleted",
         "article.hidden",
@@ -233,3 +233,21 @@ def test_imported_article_leaves_the_list_of_an_account_when_a_repair_corrects_i
     created, taken_over, repaired = history.create(BEGIN), history.update(), history.update()
     events = [created, taken_over, replace(repaired, data=repaired.data | {"writer_id": str(IMPORT_MARK)})]
     assert [name for name in projection.change(document(events[::step])).places if "writer" in name] == [f"writer:{IMPORT_MARK}"]
+
+
+def test_the_released_handlers_do_what_the_consumers_do() -> None:
+    history = History("100")
+    calls = [
+        (projection.written, history.create()),
+        (projection.liked, history.like()),
+        (projection.moderated, history.pin()),
+        (projection.commented, history.comment()),
+        (projection.commented, history.uncomment()),
+        (projection.deleted, history.delete()),
+    ]
+    document: Document = {}
+    for handler, event in calls:
+        expected = apply(document, event)
+        assert handler(document, envelope=event) == projection.HANDLERS[event.type](document, event) == expected != document
+        document = expected
+    assert projection.take_content(None, calls[0][1].data) == apply(None, calls[0][1])

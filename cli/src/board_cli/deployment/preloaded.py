@@ -9,7 +9,7 @@ _SERVICEKIT = (
     *("consuming.comparing", "consuming.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
     *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
     *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
-    *("tasks.jobs", "telemetry.registry", "telemetry.tasks"),
+    *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
 )
 MODULES = (
     "django.contrib.admindocs.views",  # for the REST framework

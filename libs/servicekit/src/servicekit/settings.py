@@ -124,9 +124,9 @@ KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", _FETCH_WAI
 KAFKA_COMMIT_INTERVAL_MS = environment.whole_number("BOARD_COMMIT_INTERVAL_MS", 2000, smallest=1, largest=10_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 
-# For a read model in Valkey: the dotted name of a function that returns its `DocumentProjection`, and its consumer group.
+# The dotted name of a function that returns a `DocumentProjection`, to use in place of the `projection` of an AppConfig.
 PROJECTION: str | None = None
-GROUP = ""
+GROUP = ""  # The name of the service's Kafka consumer group.
 # For a read model in database rows: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
 REBUILD: str | None = None
 JOBS: dict[str, int] = {}  # Periodic jobs: name of a Celery task -> seconds between two runs.

@@ -3,5 +3,8 @@
 ALIASES = {
     "popular.projection:COMMENT_POINTS": "popular.scoring:COMMENT_POINTS",
     "popular.projection:LIKE_POINTS": "popular.scoring:LIKE_POINTS",
+    "popular.projection:NOTHING": "popular._retired:NOTHING",
     "popular.projection:VIEW_POINTS": "popular.scoring:VIEW_POINTS",
+    "popular.projection:handlers": "popular._retired:handlers",
+    "popular.projection:make_projection": "popular._retired:make_projection",
 }

@@ -2,7 +2,10 @@
 
 from django.apps import AppConfig
 
+from popular import consumers
+
 
 class Config(AppConfig):
     name = "popular"
+    projection = consumers.PROJECTION  # The worker fills it from Kafka, and the API reads it.
     worker_components = ("popular.eviction.make_evictor",)

@@ -2,18 +2,18 @@
 
 Those services return current counts, whereas a document has the counts of the article's day of creation. So a count is compared
 only if it has not changed since that day. Views are not compared, because they exist only in events.
-A document has the parts "content" (with a version) and "likes", "comments" and "views", each {day: [version, count]}.
 """
 
 from collections.abc import Callable
 from datetime import date
-from typing import Any
+from typing import Any, cast
 from zoneinfo import ZoneInfo
 
 from servicekit.consuming.comparing import OwnerResponses
-from servicekit.consuming.store import Change, Document
+from servicekit.consuming.store import Change
 
 from popular import projection
+from popular.documents import CountedPart, Document
 from popular.projection import NO_COUNT
 
 
@@ -26,15 +26,17 @@ class Rules:
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
         """Return what the document should be. `answers["article"]` is None if the article is deleted or hidden."""
         article, comments = answers["article"], answers["comments"]
-        stored = document or {}
+        stored: Document = document or {}
         assert comments is not None, "the comment service has a count for every id"
-        counts = {part: stored[part] for part in projection.COUNTED if part in stored}
+        counts = cast("Document", {part: stored[part] for part in projection.COUNTED if part in stored})
         if article is not None:
             expected = projection.take_content(counts, article, self._zone, deleted=False)
             expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
         elif projection.is_shown(stored):
             # The document still shows a deleted article. Mark it deleted, with the lowest version that the deletion can have.
-            content = {name: value for name, value in stored["content"].items() if name not in ("title", "writer_id")}
+            content = stored["content"].copy()
+            content.pop("title", None)
+            content.pop("writer_id", None)
             expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
             expected = stored
@@ -44,13 +46,15 @@ class Rules:
         # An expired document is not repaired: it has been pruned, or soon will be.
         return stored if projection.is_over(expected, projection.first_day(self._today())) else expected
 
-    def _with_count(self, document: Document, part: str, version: int, count: int) -> Document:
+    def _with_count(self, document: Document, part: CountedPart, version: int, count: int) -> Document:
         """Return the document with the current count, stored under the day that has this version, or else under today."""
         days = document.get(part, {})
         day = next((day for day, (day_version, _) in days.items() if day_version == version), self._today().isoformat())
         older_days = {day: [day_version, number] for day, (day_version, number) in days.items() if day_version < version}
-        other_parts = {name: value for name, value in document.items() if name != part}
-        expected = {**other_parts, part: older_days} if older_days else other_parts
+        expected = document.copy()
+        expected.pop(part, None)
+        if older_days:
+            expected[part] = older_days
         # `take_count` ignores days after the day of creation, so a count that has changed since then is not compared.
         return projection.take_count(expected, part, date.fromisoformat(day), version, count)
 

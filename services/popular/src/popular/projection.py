@@ -1,106 +1,96 @@
-"""Pure functions that apply events to an article's document in Valkey, and compute its score in the ranking of its day.
+"""How the handlers in `consumers` merge an event into an article's document, and the article's score in its day's ranking.
 
 The list of day D ranks the articles created on D by their likes, comments and views until the end of D. It uses the events' own
 times, so a later replay gives the same list. Counts are kept per day until the day of creation is known, and from then on later
 days are ignored. A deleted article leaves its list whenever it was deleted, so that no list has a dead link.
-A document is {"content": {"day": ..., "version": ..., ...}, "likes": {day: [version, count]}, "comments": ..., "views": ...}.
 """
 
 from datetime import date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from board_events import article as article_types
-from board_events import comment as comment_types
+from board_events import article
 from django.conf import settings
-from servicekit.consuming.projecting import DocumentProjection, Handler
-from servicekit.consuming.store import Change, Document
-from servicekit.envelope import Envelope
+from servicekit.consuming import Change
 from servicekit.ids import is_imported, made_at
 
 from popular import scoring
+from popular.documents import Content, CountedPart, Document
 
 # The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
 SHAPE = 5
 ARTICLE = "article"
-NOTHING: dict[str, Any] = {"version": 0}  # Stands in for missing content.
 NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
-COUNTED = ("likes", "comments", "views")  # The parts of a document that hold counts.
+COUNTED: tuple[CountedPart, ...] = ("likes", "comments", "views")
 DAYS_KEPT = 8  # Seven days are shown, and one more is kept as a margin.
 
 
-def handlers(zone: ZoneInfo) -> dict[str, Handler]:
-    def written(document: Document, envelope: Envelope) -> Document:
-        return take_content(document, envelope.data, zone, deleted=False)
-
-    def deleted(document: Document, envelope: Envelope) -> Document:
-        return take_content(document, envelope.data, zone, deleted=True)
-
-    def liked(document: Document, envelope: Envelope) -> Document:
-        data = envelope.data
-        return take_count(document, "likes", _day(envelope.time, zone), data["like_version"], data["like_count"])
-
-    def commented(document: Document, envelope: Envelope) -> Document:
-        data = envelope.data
-        return take_count(document, "comments", _day(envelope.time, zone), data["comment_version"], data["comment_count"])
-
-    def viewed(document: Document, envelope: Envelope) -> Document:
-        day, data = _day(envelope.time, zone), envelope.data
-        # Without content, the article is pruned or its event is late. If its id dates from an earlier day, ignore the views.
-        if "content" not in document and _day(made_at(int(envelope.subject)), zone) < day:
-            return document
-        return take_count(document, "views", day, data["view_version"], data["view_count"])
-
-    return {
-        article_types.CREATED: written,
-        article_types.UPDATED: written,
-        article_types.DELETED: deleted,
-        article_types.HIDDEN: deleted,
-        article_types.LIKED: liked,
-        article_types.UNLIKED: liked,
-        article_types.LIKES_COUNTED: liked,
-        article_types.VIEWED: viewed,
-        comment_types.CREATED: commented,
-        comment_types.UPDATED: commented,
-        comment_types.DELETED: commented,
-        comment_types.COUNTED: commented,
-    }
+def board_zone() -> ZoneInfo:
+    return ZoneInfo(settings.BOARD_ZONE)
 
 
-def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, deleted: bool) -> Document:
-    """Merge an article from an event or from the article service's response, unless the document has that version already."""
-    if data["version"] <= known.get("content", NOTHING)["version"]:
-        return known
-    content: dict[str, Any] = {"board_id": data["board_id"], "deleted": deleted, "version": data["version"]}
-    content["day"] = _day(datetime.fromisoformat(data["created_at"]), zone).isoformat()
-    if is_imported(data.get("article_id") or data["id"]):
-        content["imported"] = True  # It is in no ranking.
-    if not deleted:
-        content |= {"title": data["title"], "writer_id": data["writer_id"]}
-    return _without_later_days({**known, "content": content})
-
-
-def _day(time: datetime, zone: ZoneInfo) -> date:
+def day_of(time: datetime, zone: ZoneInfo) -> date:
     return time.astimezone(zone).date()
 
 
-def take_count(document: Document, part: str, day: date, version: int, count: int) -> Document:
+def take_written(document: Document, data: article.Written, zone: ZoneInfo) -> Document:
+    content = _content(data, zone, deleted=False)
+    content["title"] = data["title"]
+    content["writer_id"] = data["writer_id"]
+    return _take_if_newer(document, content)
+
+
+def take_removed(document: Document, data: article.Removed, zone: ZoneInfo) -> Document:
+    return _take_if_newer(document, _content(data, zone, deleted=True))
+
+
+def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, deleted: bool) -> Document:
+    """Merge a response of the article service. It has the fields of an event, but calls the article's id `id`."""
+    as_event: Any = {"article_id": data.get("id"), **data}
+    return take_removed(known, as_event, zone) if deleted else take_written(known, as_event, zone)
+
+
+def _content(data: article.Removed, zone: ZoneInfo, *, deleted: bool) -> Content:
+    """Pick what is kept of every article, also of a removed one."""
+    day = day_of(datetime.fromisoformat(data["created_at"]), zone)
+    content = Content(version=data["version"], board_id=data["board_id"], day=day.isoformat(), deleted=deleted)
+    if is_imported(data["article_id"]):
+        content["imported"] = True
+    return content
+
+
+def _take_if_newer(document: Document, content: Content) -> Document:
+    """Store the content unless the document has that version already, and drop the counts of days after the creation."""
+    if "content" in document and content["version"] <= document["content"]["version"]:
+        return document
+    result: Document = {**document, "content": content}
+    for part in COUNTED:
+        days = result.pop(part, {})
+        # A part without days is left out, so that the document does not depend on the order in which the two topics are read.
+        if kept_days := {day: count for day, count in days.items() if day <= content["day"]}:
+            result[part] = kept_days
+    return result
+
+
+def take_count(document: Document, part: CountedPart, day: date, version: int, count: int) -> Document:
     """Store a count for a day, unless a newer one is stored or the day is after the article's day of creation."""
-    creation_day = document.get("content", {}).get("day")
-    if creation_day is not None and day.isoformat() > creation_day:
+    if "content" in document and day.isoformat() > document["content"]["day"]:
         return document
     days = document.get(part, {})
-    if version <= days.get(day.isoformat(), NO_COUNT)[0]:
+    stored_version, _ = days.get(day.isoformat(), NO_COUNT)
+    if version <= stored_version:
         return document
-    return {**document, part: {**days, day.isoformat(): [version, count]}}
+    result = document.copy()
+    result[part] = {**days, day.isoformat(): [version, count]}
+    return result
 
 
-def _without_later_days(document: Document) -> Document:
-    creation_day = document["content"]["day"]
-    kept_counts = {part: {day: count for day, count in document.get(part, {}).items() if day <= creation_day} for part in COUNTED}
-    # A part without days is left out, so that the document does not depend on the order in which the two topics are read.
-    other_parts = {name: value for name, value in document.items() if name not in COUNTED}
-    return other_parts | {part: days for part, days in kept_counts.items() if days}
+def take_views(document: Document, data: article.Views, time: datetime, zone: ZoneInfo) -> Document:
+    day = day_of(time, zone)
+    # Without content, the article is pruned or its event is late. If its id dates from an earlier day, ignore the views.
+    if "content" not in document and day_of(made_at(int(data["article_id"])), zone) < day:
+        return document
+    return take_count(document, "views", day, data["view_version"], data["view_count"])
 
 
 def counts(document: Document) -> tuple[int, int, int]:
@@ -136,7 +126,3 @@ def change(document: Document) -> Change:
         return Change(document)
     points = score(document) if is_shown(document) and "imported" not in content else 0
     return Change(document, {f"day:{content['day']}": points if points > 0 else None})
-
-
-def make_projection() -> DocumentProjection:  # The setting PROJECTION names this function.
-    return DocumentProjection(SHAPE, handlers(ZoneInfo(settings.BOARD_ZONE)), change)

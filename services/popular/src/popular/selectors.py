@@ -5,17 +5,16 @@ from dataclasses import replace
 from datetime import date, datetime, timedelta
 from functools import cache
 from typing import Any
-from zoneinfo import ZoneInfo
 
 from board_rules.reading.policy import UNRESTRICTED, Scope
-from django.conf import settings
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import live_store
 from servicekit.consuming.reads import Ranking
-from servicekit.consuming.store import Document, ProjectionStore
+from servicekit.consuming.store import ProjectionStore
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import projection
+from popular.documents import Document
 
 SIZE = 10
 # If some of a day's best are private, further ones are read in batches, up to about this many.
@@ -30,7 +29,7 @@ def _store() -> ProjectionStore:
 
 
 def today() -> date:
-    return datetime.now(ZoneInfo(settings.BOARD_ZONE)).date()
+    return datetime.now(projection.board_zone()).date()
 
 
 def parse_day(text: str | None) -> date:

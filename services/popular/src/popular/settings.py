@@ -5,12 +5,11 @@ from servicekit.settings import *
 
 SERVICE = "popular"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "popular"]
-GROUP = "popular"  # The Kafka consumer group.
+GROUP = "popular"  # The Kafka consumer group. Its handlers are in consumers.py.
 JOBS = {  # The periodic tasks, each with its interval in seconds.
     "popular.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "popular.tasks.prune": 3600,
 }
-PROJECTION = "popular.projection.make_projection"  # Defines how events become the rankings in Valkey.
 # The time zone whose midnight ends a day's ranking.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")

@@ -2,7 +2,6 @@
 
 import logging
 from functools import partial
-from zoneinfo import ZoneInfo
 
 from celery import shared_task
 from django.conf import settings
@@ -10,10 +9,11 @@ from servicekit.consuming.comparing import Comparison, OwnerEndpoint
 from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.store import Change, Document
+from servicekit.consuming.store import Change
 
 from popular import projection
 from popular.comparison import Rules
+from popular.documents import Document
 from popular.selectors import today
 
 log = logging.getLogger(__name__)
@@ -30,7 +30,7 @@ def compare() -> None:
     store = live_store()
     # Tells whether the consumer has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    Comparison(store, projection.ARTICLE, Rules(ZoneInfo(settings.BOARD_ZONE), today), owners, log_is_read).run()
+    Comparison(store, projection.ARTICLE, Rules(projection.board_zone(), today), owners, log_is_read).run()
 
 
 @shared_task

@@ -12,12 +12,13 @@ from typing import Any
 from django.conf import settings
 from servicekit.consuming.eviction import EvictingStore, Evictor
 from servicekit.consuming.reads import Cutoff
-from servicekit.consuming.store import Change, Document, replace_document
+from servicekit.consuming.store import Change, replace_document
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 
 from read_view import projection
+from read_view.documents import Document
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE
 
 BY_ACTIVITY = projection.index(ALL_BOARDS, ACTIVE)

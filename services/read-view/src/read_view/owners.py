@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from django.conf import settings
-from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
+from servicekit.consuming.store import Change, ProjectionStore, replace_document
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import FULL, SHORT
 from servicekit.rest.problems import Unavailable
@@ -30,6 +30,7 @@ from servicekit.runtime import crash_points
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 from read_view import projection
+from read_view.documents import Document
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 5.0  # How long a caller of `articles` waits for both services together.

@@ -5,7 +5,7 @@ The projection is eventually consistent, so every result says where it came from
 raises Unavailable, which becomes a 503, if Valkey is down.
 
 The owning services are article and comment (see `owners`). A document consists of parts, each with its own version, and a
-tombstone is the part that a deletion leaves (see `projection`). To save memory, `tasks.prune` drops the texts of old articles.
+tombstone is the part that a deletion leaves (see `documents`). To save memory, `tasks.prune` drops the texts of old articles.
 When Valkey is nearly full, old articles leave it altogether (see `eviction`), and lists continue from the article service.
 A read's `cutoff` says how far that eviction has gone. Its `is_full` says that Valkey has no room left, so the projection may have
 stopped updating. An index is a list of article ids, sorted by score: by age (NEW), last comment (ACTIVE) or likes (LIKED).
@@ -25,11 +25,12 @@ from rest_framework.exceptions import APIException
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.reads import Cutoff, Found, Ranking, ReadResult, Reference, may_be_evicted
-from servicekit.consuming.store import Document, ProjectionStore
+from servicekit.consuming.store import ProjectionStore
 from servicekit.rest.fields import ID
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import projection
+from read_view.documents import Document
 from read_view.owners import Listed, OwningServices
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, LIKED, NEW, USER
 
@@ -40,7 +41,7 @@ ALL_PARTITIONS = configured_projection().partitions
 # Makes a read also return the user's document that each article's `writer_id` names, in the same round trip.
 WRITER = Reference("writer_id", USER)
 # Stands in for an article that the article service no longer has, while the event of its deletion has not arrived yet.
-GONE: Document = {"content": {"deleted": True}}
+GONE: Document = {"content": {"version": 0, "deleted": True}}
 # The pattern of a cursor: ID, or SORT-SCORE-ID. The first form is also the article service's, so either service can continue the
 # other's list. Valkey's scores are doubles, which are exact up to 15 digits; a time in milliseconds has 13.
 POSITION = f"(({ACTIVE}|{LIKED})-[0-9]{{1,15}}-)?{ID}"

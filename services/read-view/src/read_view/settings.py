@@ -5,13 +5,12 @@ from servicekit.settings import *
 
 SERVICE = "read_view"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "read_view"]
-GROUP = "read-view"  # The Kafka consumer group of the worker.
+GROUP = "read-view"  # The Kafka consumer group. Its handlers are in consumers.py.
 # The periodic Celery tasks, each with its interval in seconds.
 JOBS = {
     "read_view.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "read_view.tasks.prune": 3600,
 }
-PROJECTION = "read_view.projection.make_projection"  # Builds the read model that the worker fills from Kafka events.
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 # To erase deleted texts from Kafka, a purge publishes all remaining data again. The worker has that data, and skips the copies.

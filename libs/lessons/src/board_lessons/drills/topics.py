@@ -58,7 +58,7 @@ DRILLS = (
             "popular found out about the post without the topic. A service that is called by another, or reads its database, "
             "depends on that service.",
         ),
-        code="services/popular/src/popular/projection.py:handlers",
+        code="services/popular/src/popular/consumers.py:written",
         kafka=(CREATE, f"echo 'first post' | {PRODUCE}", f"{CONSUME} --group my-popular --from-beginning --max-messages 1"),
         topics=("article-topic",),
     ),

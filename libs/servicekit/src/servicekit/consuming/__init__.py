@@ -1,8 +1,9 @@
 """Consuming events into a projection (a read model), whose store also holds the consumer's positions.
 
 An event's effect and the position (the next offset to read) are written in one transaction. So the store, and not Kafka's
-committed offset, says where reading continues. For JSON documents in Valkey, describe a `DocumentProjection`. For a store of your
-own, implement `Projection` and `Positions`, and run a `GroupConsumer`. For rows of Django models, use `servicekit.inbox`.
+committed offset, says where reading continues. A `ConsumerGroup` collects the handlers. For JSON documents in Valkey, give them
+to a `DocumentProjection`. For a store of your own, implement `Projection` and `Positions`, and run a `GroupConsumer`.
+For rows of Django models, use `servicekit.inbox`.
 
 To follow an event through the code, read the modules `positions`, `runner`, `projecting` and `store` in this order.
 """
@@ -13,6 +14,7 @@ from servicekit._exports import lazy_exports
 
 __all__ = [
     "Change",
+    "ConsumerGroup",
     "DependencyDown",
     "DocumentProjection",
     "Found",
@@ -34,6 +36,7 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
+    from servicekit.consuming.groups import ConsumerGroup
     from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Projection, Step
     from servicekit.consuming.projecting import DocumentProjection, live_store
     from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
@@ -44,6 +47,7 @@ if TYPE_CHECKING:
 else:
     __getattr__ = lazy_exports(
         __name__,
+        groups="ConsumerGroup",
         positions="DependencyDown PositionMoved Positions Projection Step",
         projecting="DocumentProjection live_store",
         reads="Found Ranking ReadResult Reference",

@@ -6,7 +6,9 @@ This module does not import the Kafka client, so that processes that only read a
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, replace
 
+from django.apps import apps
 from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import Partition, Step
@@ -19,7 +21,7 @@ Handler = Callable[[Document, Envelope], Document]
 
 @dataclass(frozen=True)
 class DocumentProjection:
-    """Describes how a service turns events into documents. The setting PROJECTION names a function that returns one.
+    """Describes how a service turns events into documents. Make it the attribute `projection` of the service's `AppConfig`.
 
     - `shape` is the version of the format. Increase it with every change to the documents or the indexes, and with every new
       handler, whose events have been skipped so far. The worker then rebuilds the projection.
@@ -72,8 +74,20 @@ class Projecting:
         self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 
 
+def find_projection() -> DocumentProjection | None:
+    """Return the `projection` of an installed app, or None. The setting PROJECTION takes precedence."""
+    if settings.PROJECTION is not None:
+        named: DocumentProjection = import_string(settings.PROJECTION)()
+        return named
+    declared = (getattr(app, "projection", None) for app in apps.get_app_configs())
+    return next((projection for projection in declared if isinstance(projection, DocumentProjection)), None)
+
+
 def configured_projection() -> DocumentProjection:
-    projection: DocumentProjection = import_string(settings.PROJECTION)()
+    """Return the service's projection. Raises ImproperlyConfigured if it has none."""
+    projection = find_projection()
+    if projection is None:
+        raise ImproperlyConfigured("the service has no projection; set `projection` of its AppConfig to a DocumentProjection")
     return projection
 
 

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from itertools import islice
-from typing import Any, Self
+from typing import Any, Self, TypeAlias
 
 from redis import Redis
 from redis.exceptions import ConnectionError, NoScriptError
@@ -24,7 +24,8 @@ from redis.exceptions import ConnectionError, NoScriptError
 from servicekit.consuming.generations import Generation
 from servicekit.consuming.positions import Partition
 
-Document = dict[str, Any]
+# A JSON object. It is `Any`, like the result of `json.loads`, so that a service can treat it as a `TypedDict` of its own.
+Document: TypeAlias = Any
 # `ProjectionStore.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
 # `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
 # `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.

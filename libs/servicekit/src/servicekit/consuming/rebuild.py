@@ -63,7 +63,7 @@ class Rebuild(Protocol):
 
 
 def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """Rebuild the projection that the setting PROJECTION describes. This is the default `Rebuild`."""
+    """Rebuild the service's `DocumentProjection`. This is the default `Rebuild`."""
     projection, servers = configured_projection(), settings.KAFKA_BOOTSTRAP_SERVERS
     return rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
 

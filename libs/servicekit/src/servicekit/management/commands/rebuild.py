@@ -10,6 +10,7 @@ from django.core.management.base import BaseCommand, CommandError
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import DependencyDown
+from servicekit.consuming.projecting import find_projection
 from servicekit.consuming.rebuild import Rebuild, RebuildFailed, rebuild_documents
 from servicekit.management.progress import ProgressLines
 
@@ -27,8 +28,8 @@ class Command(BaseCommand):
         parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        # PROJECTION names a projection in Valkey. A service with another kind names its own rebuild function in REBUILD.
-        if settings.PROJECTION is None and settings.REBUILD is None:
+        # A service whose projection is not in Valkey names its own rebuild function in REBUILD.
+        if settings.REBUILD is None and find_projection() is None:
             raise CommandError(f"{settings.SERVICE} has no projection")
         rebuild: Rebuild = import_string(settings.REBUILD) if settings.REBUILD else rebuild_documents
         progress = ProgressLines(self.stdout, is_wanted=options["json"])

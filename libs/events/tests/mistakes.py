@@ -1,0 +1,31 @@
+"""Mistakes with events that mypy must find. `./board check` checks this file, and nothing runs it.
+
+Each mistake has a `type: ignore`. In strict mode, mypy fails on such a comment if the line has no error of that kind.
+"""
+
+from board_events import article, comment
+from board_events.topics import TOPICS
+from servicekit.consuming import ConsumerGroup
+from servicekit.envelope import Envelope
+
+group = ConsumerGroup("mistakes", topics=TOPICS)
+
+
+def a_publisher_misspells_a_field() -> article.Likes:
+    return {"article_id": "7", "like_cuont": 1, "like_version": 1}  # type: ignore[typeddict-item]
+
+
+def a_publisher_sends_an_id_as_a_number() -> article.Likes:
+    return {"article_id": 7, "like_count": 1, "like_version": 1}  # type: ignore[typeddict-item]
+
+
+@group.handles(article.LIKED)
+@group.handles(article.LIKES_COUNTED)
+def a_handler_misspells_a_field(document: object, event: Envelope[article.Likes]) -> object:
+    return event.data["like_cuont"]  # type: ignore[typeddict-item]
+
+
+@group.handles(comment.DELETED)  # type: ignore[arg-type]
+@group.handles(comment.CREATED)
+def a_handler_gets_an_event_without_its_field(document: object, event: Envelope[comment.Created]) -> str:
+    return event.data["content"]

@@ -1,0 +1,45 @@
+"""A `ConsumerGroup` collects a service's handlers, and refuses one that would never be called."""
+
+from typing import TypedDict
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from servicekit.consuming import ConsumerGroup, live_store
+from servicekit.envelope import EventType
+
+
+class Order(TypedDict):
+    order_id: str
+
+
+PLACED = EventType("order.placed", Order, topic="orders", key="order_id")
+PAID = EventType("order.paid", Order, topic="orders", key="order_id")
+
+
+def test_a_handler_may_take_several_types_and_a_type_has_one_handler() -> None:
+    group = ConsumerGroup("shop", topics=["orders"])
+
+    @group.handles(PLACED)
+    @group.handles(PAID)
+    def changed(document, event):
+        return document
+
+    with pytest.raises(ValueError, match=r"the group shop has a handler for order\.paid already"):
+        group.handles(PAID)(lambda document, event: {})
+    assert group.handlers == {"order.placed": changed, "order.paid": changed}
+
+
+def test_an_event_of_another_topic_is_refused() -> None:
+    with pytest.raises(ValueError, match="is on orders, which the group shop does not read; add it"):
+        ConsumerGroup("shop", topics=["parcels"]).handles(PLACED)
+
+
+def test_a_bare_name_is_refused() -> None:
+    with pytest.raises(TypeError, match="pass an EventType"):
+        ConsumerGroup("shop", topics=["orders"]).handles("order.placed")
+
+
+def test_a_service_without_a_projection_is_told_where_to_declare_it(settings) -> None:
+    settings.PROJECTION = None
+    with pytest.raises(ImproperlyConfigured, match="set `projection` of its AppConfig"):
+        live_store()

@@ -1,0 +1,46 @@
+"""Released functions that the service itself does not use. `_aliases` keeps them at their former paths."""
+
+from zoneinfo import ZoneInfo
+
+from board_events import article, comment
+from servicekit.consuming.projecting import DocumentProjection, Handler
+from servicekit.envelope import Envelope
+
+from popular import consumers
+from popular.documents import Document
+from popular.projection import day_of, take_count, take_removed, take_views, take_written
+
+NOTHING = {"version": 0}
+
+
+def handlers(zone: ZoneInfo) -> dict[str, Handler]:
+    """Return the handlers of `consumers` for any time zone. Those take theirs from the settings."""
+
+    def written(document: Document, envelope: Envelope[article.Written]) -> Document:
+        return take_written(document, envelope.data, zone)
+
+    def removed(document: Document, envelope: Envelope[article.Removed]) -> Document:
+        return take_removed(document, envelope.data, zone)
+
+    def liked(document: Document, envelope: Envelope[article.Likes]) -> Document:
+        data = envelope.data
+        return take_count(document, "likes", day_of(envelope.time, zone), data["like_version"], data["like_count"])
+
+    def commented(document: Document, envelope: Envelope[comment.Thread]) -> Document:
+        data = envelope.data
+        return take_count(document, "comments", day_of(envelope.time, zone), data["comment_version"], data["comment_count"])
+
+    def viewed(document: Document, envelope: Envelope[article.Views]) -> Document:
+        return take_views(document, envelope.data, envelope.time, zone)
+
+    return {
+        **dict.fromkeys((article.CREATED, article.UPDATED), written),
+        **dict.fromkeys((article.DELETED, article.HIDDEN), removed),
+        **dict.fromkeys((article.LIKED, article.UNLIKED, article.LIKES_COUNTED), liked),
+        **dict.fromkeys((comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED), commented),
+        article.VIEWED: viewed,
+    }
+
+
+def make_projection() -> DocumentProjection:  # The setting PROJECTION may name this function.
+    return consumers.PROJECTION
