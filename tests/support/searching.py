@@ -7,7 +7,7 @@ from typing import Any
 
 from django.test import Client
 from event_histories import BEGIN, History
-from search.projection import Indexing
+from search.indexing import Indexing
 from search.tables import TOPICS
 from servicekit.consuming.positions import Progress
 from servicekit.envelope import Envelope

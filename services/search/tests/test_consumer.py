@@ -20,8 +20,8 @@ from django.db import connection
 from django.test import Client
 from reading_suite import consuming
 from repeats import either_database
-from search import projection, rebuilding
-from search.consumer import make_consumer
+from search import consumers, rebuilding
+from search.indexing import make_consumer
 from search.tables import NEXT, SHAPE
 from searching import PARTITIONS, Index, post
 from service_suite import bearer
@@ -86,7 +86,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
     article, created = post("서울")
     publish(created, article.update(title="부산"), article.like(), article.comment())
     with monkeypatch.context() as patch:
-        patch.setitem(projection.HANDLERS, "article.updated", lambda entries, data: 1 / 0)
+        patch.setitem(consumers.group.handlers, "article.updated", lambda entries, event: 1 / 0)
         with worker():
             wait_until(lambda: sum(index.indexing.store.begin(PARTITIONS).values()) == 4, "all records")  # The stored offsets.
     index.take()  # Without events, this only marks the index as caught up.

@@ -11,7 +11,7 @@ import pytest
 from django.core.management import call_command
 from django.db import connection
 from search.engines import run
-from search.projection import Indexing
+from search.indexing import Indexing
 from search.tables import NEXT
 from searching import Index, post, saying
 from service_suite import database_at

@@ -21,6 +21,7 @@ from typing import Any
 
 import pytest
 import requests
+from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
 from service_suite import Database, ServiceProcess
 from servicekit.runtime import processes
@@ -279,6 +280,12 @@ def test_worker_reports_the_problems_of_its_components() -> None:
 
 def test_worker_components_come_from_the_installed_apps() -> None:
     assert [component.name for component in make_worker()._components] == ["relay"]
+
+
+def test_a_worker_component_may_be_an_imported_factory(monkeypatch: pytest.MonkeyPatch) -> None:
+    factories = (lambda: FakeComponent("consumer"), lambda: None)
+    monkeypatch.setattr(apps.get_app_config("servicekit"), "worker_components", factories, raising=False)
+    assert {component.name for component in make_worker()._components} == {"consumer", "relay"}
 
 
 def test_worker_without_components_names_the_missing_app(settings: Any) -> None:

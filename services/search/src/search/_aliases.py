@@ -2,8 +2,17 @@
 
 ALIASES = {
     "search.origins": "search.owners",  # A module.
+    "search.consumer": "search.indexing",
     "search.positions:Standing": "search.positions:Freshness",  # A name in a module.
     "search.positions:IndexPositions.standing": "freshness",  # A method or attribute of a class.
+    "search.projection:Indexing": "search.indexing:Indexing",
+    "search.projection:Data": "search._retired:Data",
+    "search.projection:HANDLERS": "search._retired:HANDLERS",
+    "search.projection:article_deleted": "search._retired:article_deleted",
+    "search.projection:article_hidden": "search._retired:article_hidden",
+    "search.projection:article_written": "search._retired:article_written",
+    "search.projection:comment_deleted": "search._retired:comment_deleted",
+    "search.projection:comment_written": "search._retired:comment_written",
     "search.rebuilding:alone": "search.rebuilding:rebuild_lock",
     "search.selectors:Page.standing": "freshness",
     "search.selectors:Page.__init__(standing)": "freshness",  # A parameter.

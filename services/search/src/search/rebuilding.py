@@ -17,8 +17,8 @@ from servicekit.consuming.topics import Topics
 from servicekit.envelope import NewerVersion
 from servicekit.inbox.outages import guarded
 
+from search.indexing import Indexing
 from search.positions import IndexPositions, now_ms
-from search.projection import Indexing
 from search.tables import FORMER, LIVE, NEXT, TOPICS
 
 POLL_SECONDS = 0.5

@@ -10,5 +10,5 @@ urlpatterns = [
     path("v1/search", declare(Rule.POSTS, api.SearchView.as_view())),
     path("v1/entries", declare(Rule.POSTS, api.EntriesView.as_view())),  # Lists the index, to verify it.
     # Processes a Kafka record again that the consumer has failed on (a dead letter).
-    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="search.projection.Indexing"))),
+    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="search.indexing.Indexing"))),
 ]

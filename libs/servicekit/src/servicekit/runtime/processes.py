@@ -158,9 +158,10 @@ class Worker:
 
 def make_worker() -> Worker:
     """Create the worker. Raises ImproperlyConfigured if it would have no component, or if a setting is invalid."""
-    # An AppConfig's `worker_components` are the dotted names of factories, each of which returns a component or None.
-    paths = [path for app in apps.get_app_configs() for path in getattr(app, "worker_components", ())]
-    components = [component for path in paths if (component := import_string(path)()) is not None]
+    # An AppConfig's `worker_components` are factories or their dotted names. Each returns a component or None.
+    entries = [entry for app in apps.get_app_configs() for entry in getattr(app, "worker_components", ())]
+    factories = (import_string(entry) if isinstance(entry, str) else entry for entry in entries)
+    components = [component for factory in factories if (component := factory()) is not None]
     if not components:
         raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")
     access = access_to([component.subscription() for component in components if isinstance(component, Subscribes)])
