@@ -7,6 +7,7 @@ from board_events import article, comment
 from board_events.topics import TOPICS
 from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import Envelope
+from servicekit.inbox import handles
 
 group = ConsumerGroup("mistakes", topics=TOPICS)
 
@@ -29,3 +30,16 @@ def a_handler_misspells_a_field(document: object, event: Envelope[article.Likes]
 @group.handles(comment.CREATED)
 def a_handler_gets_an_event_without_its_field(document: object, event: Envelope[comment.Created]) -> str:
     return event.data["content"]
+
+
+@handles(article.DELETED)  # type: ignore[arg-type]
+@handles(article.CREATED)
+def a_handler_of_the_inbox_gets_an_event_without_its_field(event: Envelope[article.Written]) -> str:
+    return event.data["title"]
+
+
+@handles(article.CREATED)
+@handles(comment.DELETED)
+@handles("order.placed", topic="orders")
+def a_handler_for_any_data_is_no_mistake(event: Envelope) -> object:
+    return event.data["anything"]

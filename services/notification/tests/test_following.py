@@ -14,7 +14,7 @@ from unittest.mock import Mock, patch
 import pytest
 from django.test import Client
 from django.utils import timezone
-from notification import badges, consumers, fan_out, rebuilding
+from notification import badges, fan_out, members, rebuilding
 from notification.badge_updater import BadgeUpdater
 from notification.models import Broadcast, Follow, Notification, Text
 from private_reading import Reading, reading
@@ -120,7 +120,7 @@ def test_notice_reaches_every_member_once_and_does_not_delay_other_notifications
     staff.put(f"/v1/notices/{post}")
     # Announcing again has notified nobody twice: there are ten members besides the announcer.
     assert not run_fan_out() and notices.count() == 10
-    consumers.erase_member(MINJI)
+    members.erase_member(MINJI)
     assert Broadcast.objects.get().actor_id == 0
 
 

@@ -1,4 +1,7 @@
-"""Handles the events of article-topic. What a handler writes is committed together with the event's offset."""
+"""The consumer group "$name", which reads article-topic.
+
+What a handler writes is committed together with the event's offset.
+"""
 
 from board_events import article
 from servicekit.envelope import Envelope
@@ -10,15 +13,22 @@ from $package.models import Article
 
 @handles(article.CREATED)
 @handles(article.UPDATED)
+def count_words(event: Envelope[article.Written]) -> None:
+    words = len(event.data["content"].split())
+    save_unless_late(Article(id=int(event.subject), version=event.data["version"], words=words))
+
+
 @handles(article.HIDDEN)
 @handles(article.DELETED)
-def count_words(event: Envelope) -> None:
-    article_id, version = int(event.subject), event.aggregateversion or 0
-    if Article.objects.filter(id=article_id, version__gt=version).exists():
-        return  # A late event must not undo an edit or a deletion.
-    # The event of a deleted or hidden article has no content. Overwrite all that came from the text, and keep the version.
-    words = len(event.data["content"].split()) if "content" in event.data else None
-    Article.objects.update_or_create(id=article_id, defaults={"version": version, "words": words})
+def forget_words(event: Envelope[article.Removed]) -> None:
+    """Overwrite all that came from the text, and keep the version."""
+    save_unless_late(Article(id=int(event.subject), version=event.data["version"]))
+
+
+def save_unless_late(row: Article) -> None:
+    """A late event must not undo an edit or a deletion."""
+    if not Article.objects.filter(id=row.id, version__gt=row.version).exists():
+        row.save()
 
 
 rebuild = rebuild_of(Article)  # `republish` and `restore` empty these tables, and handle the whole log again.

@@ -24,7 +24,7 @@ def run(arguments: argparse.Namespace) -> int:
         changed = _write(name, port)
     except OSError as error:
         raise CliError(f"no service was written: {error.filename}: {error.strerror}; fix that, and run it again") from error
-    say(f"wrote services/{name}; its handler is in src/{names.package_of(name)}/consumers.py")
+    say(f"wrote services/{name}; its handlers are in src/{names.package_of(name)}/consumers.py")
     say(f"updated {', '.join(str(path.relative_to(ROOT)) for path in changed)}")
     say("\n".join(["start it with", *deployment().start_new_service()]))
     say(f"then, with the default ports\n    curl {HOST}:{PORT_BASE}/{name}/v1/articles")

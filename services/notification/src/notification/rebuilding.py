@@ -8,8 +8,10 @@ the worker's handlers, which create what is missing. They ignore older versions,
 import logging
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import cache
 
 from board_events import article, comment, user
+from board_events.catalog import CATALOG
 from board_events.topics import TOPICS
 from django.db import DataError, transaction
 from redis import RedisError
@@ -18,17 +20,33 @@ from servicekit.consuming.positions import DependencyDown, Partition, Step
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, NewerVersion
+from servicekit.inbox.handling import Handler, make_inbox
 from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.project import bootstrap_servers
 
 from notification import badges, consumers, locking, notifying
+from notification.members import erase_member
 from notification.models import Member, Mention, Text
+from notification.texts import text_key
 
 log = logging.getLogger(__name__)
 BATCH = 50  # The number of events in one transaction. It is small, because the transaction blocks all workers.
 Versions = dict[str | int, int]  # By a text's key (an article or a comment, such as "comment:17") or a member's id.
+
+
+@cache
+def handlers() -> dict[str, Handler]:
+    """Return the handler in `consumers` for each type of event. Those of other apps may not be safe to call again."""
+    inbox = make_inbox()
+    return {
+        event_type: subscription.handler
+        for event_type in CATALOG
+        if event_type in inbox.types
+        for subscription in inbox.subscriptions(event_type)
+        if subscription.handler.__module__ == consumers.__name__
+    }
 
 
 class _LogReader:
@@ -38,7 +56,7 @@ class _LogReader:
 
     def __init__(self, handle: Callable[[Envelope], None]) -> None:
         self.store, self._handle = self, handle
-        self.types: Container[str] = consumers.HANDLERS.keys()
+        self.types: Container[str] = handlers().keys()
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         self._handle(envelope)
@@ -96,7 +114,7 @@ def stored_versions() -> Versions:
 
 def record_version(logged: Versions, event: Envelope) -> None:
     if event.type not in (article.DECIDED, comment.DECIDED):  # Moderation decisions have no version.
-        key = int(event.subject) if event.type in (user.CREATED, user.DELETED) else consumers.text_key(event)
+        key = int(event.subject) if event.type in (user.CREATED, user.DELETED) else text_key(event)
         logged[key] = max(logged.get(key, 0), event.aggregateversion or 0)
 
 
@@ -114,7 +132,7 @@ def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None
             elif key in logged:
                 Member.objects.filter(id=key, version=version).update(version=logged[key])
             elif forgets_members and Member.objects.filter(id=key, version=version).update(version=0, name="", joined_at=None):
-                consumers.erase_member(key)
+                erase_member(key)
 
 
 def _rewind_text(key: str, version: int, log_version: int | None) -> None:
@@ -133,7 +151,7 @@ def apply(events: list[Envelope]) -> None:
             for event in events[first : first + BATCH]:
                 try:
                     with transaction.atomic():
-                        consumers.HANDLERS[event.type](event)
+                        handlers()[event.type](event)
                 except (OverflowError, DataError):  # A value does not fit its column. The worker has skipped this event too.
                     log.exception("event %s is left out, as the worker has made it a dead letter", event.id)
     events.clear()

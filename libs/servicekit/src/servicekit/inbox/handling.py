@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any, TypeVar, overload
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
@@ -24,7 +24,7 @@ from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import correlated
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.envelope import Envelope, topic_of
+from servicekit.envelope import Envelope, EventType, topic_of
 from servicekit.inbox import deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
 from servicekit.inbox.models import database
@@ -35,6 +35,9 @@ from servicekit.runtime import project
 log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
+Data = TypeVar("Data")
+OtherData = TypeVar("OtherData")  # What else a handler accepts, which matters to a further decorator on it.
+Result = TypeVar("Result")
 before_handlers = Signal()
 """The Django signal that is sent in each transaction before its handlers run, so that locks for all `envelopes` can be taken."""
 
@@ -51,12 +54,22 @@ _handlers: dict[str, list[Subscription]] = {}
 _topics: set[str] = set()
 
 
-def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
+@overload
+def handles(  # type: ignore[overload-overlap]  # An EventType is also a str, and this signature comes first.
+    event_type: EventType[Data], *, topic: str | None = None
+) -> Callable[[Callable[[Envelope[Data | OtherData]], Result]], Callable[[Envelope[Data | OtherData]], Result]]: ...
+
+
+@overload
+def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]: ...
+
+
+def handles(event_type: str, *, topic: str | None = None) -> Callable[[Any], Any]:
     """Register the decorated function as a handler for events of this type on this topic.
 
     Put it in the module `consumers` of an installed app, where `manage.py worker` finds it. The function may be async, and gets
     the event as an `Envelope`. It runs in a transaction that also records the event as handled, so its database writes happen
-    once. Other effects, such as sending a mail, can be repeated.
+    once. Other effects, such as sending a mail, can be repeated. With an `EventType`, mypy checks that it accepts the data.
 
     If it raises an exception, its writes are rolled back and the event is retried after each of INBOX_RETRY_DELAYS. Then the
     event becomes a dead letter. Raise `RetryLater` to postpone an event without using up those retries.

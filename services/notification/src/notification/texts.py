@@ -1,0 +1,122 @@
+"""Keeps this service's copy of each article and comment, a `Text`, and creates the notifications that a change of it causes."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from board_events import article
+from board_rules import mentions
+from board_rules.excerpts import excerpt
+from django.db.models import Q
+from servicekit.envelope import Envelope
+
+from notification import badges
+from notification.models import ARTICLE, COMMENT, Kind, Member, Mention, Notification, Text, key_of, where
+from notification.notifying import Notifier
+
+
+@dataclass(frozen=True)
+class Origin:
+    """Who has created a text, and when. `parent_id` is the comment that a reply answers."""
+
+    writer_id: str
+    created_at: str
+    parent_id: str | None = None
+
+
+@dataclass(frozen=True)
+class Content:
+    """What a text says since `written_at`. Only an article has a title and a board."""
+
+    body: str
+    written_at: str
+    title: str = ""
+    board_id: str = ""
+
+
+def text_key(event: Envelope) -> str:  # The key of the event's `Text`, such as "comment:17".
+    return key_of(COMMENT, event.data["comment_id"]) if "comment_id" in event.data else key_of(ARTICLE, event.subject)
+
+
+def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | None, content: Content | None) -> None:
+    """Store the text that the event is about, and create what notifications it causes.
+
+    A deleted or hidden text has no `content`. A removal or a comment's edit has no `origin`, and may arrive first.
+    """
+    key, version = text_key(event), event.aggregateversion or 0
+    stored = next(iter(where(Text, '"key" = %s', key)), None)
+    text = stored or Text(key=key, article_id=int(event.subject))
+    old_values = (text.version, text.is_shown, text.excerpt, text.board_id)
+    was_shown = text.is_shown
+    # The first event that names the writer is no move, because the article was in no board before.
+    is_moved = text.writer_id is not None and content is not None and _is_move(text, event, content)
+    reveals_writer = origin is not None and _take_origin(text, origin, version)
+    if version >= text.version:
+        text.version = version
+        _update_content(text, content, notifier, is_new=stored is None)
+    # Most republished texts are unchanged, and need no write.
+    if reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
+        text.save(force_insert=stored is None)
+    notifier.sync_notifications(text, is_new=stored is None)
+    if reveals_writer:
+        notifier.sync_dependents(text)  # Handles the comments and decisions that arrived before this text.
+        notifier.notify_followers(text, content.board_id if content is not None else "")
+    if is_moved:
+        notifier.notify_of_move(text, event.time)
+    # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new comment has no earlier recipients.
+    if text.is_shown != was_shown and not (stored is None and text.is_comment):
+        badges.mark_recipients_changed(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
+
+
+def _take_origin(text: Text, origin: Origin, version: int) -> bool:
+    """Set the text's writer if it is unknown or has changed, and return whether it was."""
+    writer_id = int(origin.writer_id)
+    if text.writer_id is not None:
+        if version <= text.version or text.writer_id == writer_id:
+            return False
+        # An account has taken over an imported text, and with it the decisions about that.
+        Notification.objects.filter(recipient_id=text.writer_id, text=text, kind=Kind.DECISION).update(
+            recipient_id=writer_id, is_seen=True, is_read=True, mail_priority=None
+        )
+    text.writer_id, text.created_at = writer_id, datetime.fromisoformat(origin.created_at)
+    text.parent = key_of(COMMENT, origin.parent_id) if origin.parent_id else ""
+    return True
+
+
+def _is_move(text: Text, event: Envelope[object], content: Content) -> bool:
+    """Whether the event moves a known article to another board. A hidden article's move is detected when it is shown again."""
+    if event.type != article.UPDATED or (event.aggregateversion or 0) <= text.version:
+        return False
+    if text.board_id is not None:
+        return text.board_id != int(content.board_id)
+    # Old rows have no board. An edit sets `written_at` to the event's time and a move does not, so a later event is a move.
+    return text.is_shown and event.republished is None and event.time > datetime.fromisoformat(content.written_at)
+
+
+def _update_content(text: Text, content: Content | None, notifier: Notifier, *, is_new: bool) -> None:
+    """Set the text's visibility, board and excerpt, and store its @mentions."""
+    # Nothing is kept of what a deleted account wrote. Its article stays visible, because that has the comments of others.
+    kept = content if content is not None and not notifier.has_left(text.writer_id) else None
+    text.is_shown = (kept if text.is_comment else content) is not None
+    if content is not None and not text.is_comment:
+        text.board_id = int(content.board_id)
+    text.excerpt = (kept.title or excerpt(kept.body)) if kept is not None else ""
+    words = mentions.words_in(f"{kept.title}\n\n{kept.body}") if kept is not None else []
+    stored_words = set() if is_new else {mention.word for mention in where(Mention, "text_id = %s", text.key)}
+    if removed_words := stored_words - set(words):
+        text.mentions.filter(word__in=removed_words).delete()
+    if kept is not None and (new_words := [word for word in words if word not in stored_words]):
+        at = datetime.fromisoformat(kept.written_at)
+        Mention.objects.bulk_create(resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words]))
+
+
+def resolve_members(mention_rows: list[Mention]) -> list[Mention]:
+    """Set each mention's `member_id` by the longest matching name. Members who joined after the mention do not match."""
+    names = [mentions.names_in(mention.word) for mention in mention_rows]  # What each word may stand for, longest first.
+    members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
+    by_name: dict[str, list[Member]] = {}
+    for member in members:
+        by_name.setdefault(member.name, []).insert(0, member)  # A name can be reused, so its latest holder comes first.
+    for mention, candidates in zip(mention_rows, names, strict=True):
+        matches = (member for name in candidates for member in by_name.get(name, ()))
+        mention.member_id = next((member.id for member in matches if member.joined_at and member.joined_at <= mention.at), None)
+    return mention_rows
