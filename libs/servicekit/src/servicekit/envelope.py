@@ -199,8 +199,7 @@ def encode(envelope: Envelope) -> bytes:
     """Serialize an event as the value of a Kafka record. Raises BadEvent if readers would reject it."""
     kind = KINDS.get(envelope.type)
     if kind is not None:
-        advice = f"; the fields are declared by {kind.declared_in}" if kind.declared_in else ""
-        _check_data(kind, envelope.dataversion, envelope.data, advice)
+        _check_data(kind, envelope.dataversion, envelope.data, kind.declared_in)
     fields = {
         "specversion": SPEC_VERSION,
         "id": envelope.id,
@@ -328,10 +327,11 @@ def parse_object(value: bytes | None) -> dict[str, Any]:
     return fields
 
 
-def _check_data(kind: Kind, version: int, data: Any, advice: str = "") -> None:
+def _check_data(kind: Kind, version: int, data: Any, declared_in: str = "") -> None:
     error = next(iter(kind.validator(version).iter_errors(data)), None)
     if error is not None:
         where = ".".join(["data", *map(str, error.absolute_path)])
+        advice = f"; the fields are declared by {declared_in}" if declared_in else ""
         raise BadEvent(where, error.message, advice)
 
 
