@@ -236,13 +236,31 @@ def test_installation_uses_the_constraints_and_no_build_isolation(checkout: Chec
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("changed", ["constraints.txt", "cli/pyproject.toml", "services/read-view/pyproject.toml"])
-def test_changed_constraints_or_pyproject_cause_a_reinstall(checkout: Checkout, changed: str) -> None:
+@pytest.mark.parametrize(
+    ("file", "old", "new", "reinstalls"),
+    [
+        ("constraints.txt", "pytest==1", "pytest==2", True),
+        ("cli/pyproject.toml", "board_command:main", "board_command:other", True),
+        ("services/read-view/pyproject.toml", '"../../libs/events"', '"../../libs/events", "numpy"', True),
+        ("services/read-view/pyproject.toml", "[tool.pdm.build]", '[tool.pdm.build]\npackage-dir = "lib"', True),
+        ("services/read-view/pyproject.toml", '/openapi",\n]', '/openapi",\n]\n[project.scripts]\nview = "view:main"', True),
+        ("services/read-view/pyproject.toml", "routes = [", 'routes = [\n    "/v1/tags/{tag}",', False),
+        ("services/read-view/pyproject.toml", "[tool.bundle]", "[tool.ruff]\nfix = true\n\n# A comment.\n[tool.bundle]", False),
+        ("services/read-view/pyproject.toml", 'description = "', 'description = "Tagged. ', False),
+    ],
+)
+def test_only_a_change_that_affects_the_installation_causes_a_reinstall(
+    checkout: Checkout, file: str, old: str, new: str, reinstalls: bool
+) -> None:
+    path = checkout.root / file
+    if path.suffix == ".toml":
+        shutil.copy(ROOT / file, path)
     checkout.run("status")
     checkout.calls()
-    (checkout.root / changed).write_text("# other")
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
     assert checkout.run("status")[0] == 0
-    assert checkout.calls() == ["pip", "pip"]
+    assert checkout.calls() == (["pip", "pip"] if reinstalls else [])
 
 
 @pytest.mark.full
