@@ -137,6 +137,14 @@ def change_the_score(reader: Reader, edit: str, rebuild: str, verify: str, curl:
     assert reader.run(verify).endswith("no difference\n")
     assert reader.offsets("popular") == offsets
 
+    name, original, edited = parse_diff(edit)
+    path = reader.root / name
+    path.write_text(path.read_text("utf-8").replace(edited, original), "utf-8")
+    _wait(lambda: "comments (×2)" in reader.get("/popular").text, "the original points on the page")
+    reader.run(rebuild)
+    scores = [item["score"] for item in _ranking(reader, before["date"])]
+    assert scores == sorted(scores, reverse=True)
+
 
 def deliver_a_dead_letter(reader: Reader, staff: str, bug: str, logs: str, fix: str) -> None:
     page = "/console/dead-letters"
