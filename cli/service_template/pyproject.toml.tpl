@@ -20,5 +20,5 @@ group = "$name"
 reads = ["article-topic"]  # A secured board lets the group read no other topic.
 replays = true  # The console may send dead letters to /v1/replays.
 # The board's own address forwards these paths, without the service's name. All other routes are internal.
-# {id} stands for a number, and {name} for any one segment.
+# {id} stands for a number, and another word in braces for any one segment.
 routes = ["/$name/v1/articles", "/$name/v1/openapi"]

@@ -153,10 +153,8 @@ def test_every_route_of_every_service_is_published_or_known_to_be_internal(publi
             direct_response = requests.request("TRACE", url + path, timeout=60)
             proxied_response = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
             if INTERNAL.match(path):
-                assert (proxied_response.status, proxied_response.json()["title"]) == (404, "this path is not published"), (
-                    service,
-                    path,
-                )
+                assert proxied_response.status == 404, (service, path)
+                assert proxied_response.json()["title"].startswith("this path is not published; routes in "), (service, path)
             else:
                 assert (proxied_response.status, proxied_response.headers["Allow"]) == (
                     direct_response.status_code,

@@ -93,6 +93,21 @@ def test_a_saved_file_restarts_only_its_service(copy: SourceCopy) -> None:
         assert copy.ask("popular", "GET", "ranking").ok
 
 
+def test_a_saved_route_is_published_and_a_wrong_one_is_reported(copy: SourceCopy) -> None:
+    manifest = copy.root / "services" / SERVICE / "pyproject.toml"
+    original = manifest.read_text("utf-8")
+    save(copy, manifest, original.replace("routes = [", 'routes = ["/v1/<tag>", '))
+    wait_until(lambda: "the route '/v1/<tag>' is not allowed" in output(copy), "the report of the mistake")
+    assert "word-count worker" in copy.run("status").stdout
+
+    path = f"/{SERVICE}/v1/tags/kafka"
+    assert "routes in services/word-count/pyproject.toml" in requests.get(copy.urls["web"] + path, timeout=60).text
+    before = pids(copy)
+    save(copy, manifest, original.replace("routes = [", f'routes = ["/{SERVICE}/v1/tags/{{tag}}", '))
+    wait_until(lambda: "web" in restarted_since(copy, before), "the reload of web")
+    assert "nothing at /v1/tags/kafka" in requests.get(copy.urls["web"] + path, timeout=60).text  # The service has answered.
+
+
 def test_a_preloaded_library_is_reloaded_in_every_service(copy: SourceCopy) -> None:
     before = pids(copy)
     path = copy.root / "libs/servicekit/src/servicekit/rest/problems.py"

@@ -5,8 +5,8 @@ import re
 import subprocess
 
 from board_cli.deployment.layout import Layout
-from board_cli.routes import expression
 from board_cli.services import SERVICES
+from servicekit.rest.route_syntax import expression
 
 LIST_ROUTES = """
 import json

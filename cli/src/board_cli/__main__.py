@@ -27,7 +27,7 @@ from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
-from board_cli.services import IN_CHECKOUT, ROOT
+from board_cli.services import IN_CHECKOUT, ROOT, BadManifest
 
 DEFAULT_DATA = default_data()
 SEED_POSTS_MAX = 200_000  # The largest board that `./board bench size` has measured.
@@ -40,6 +40,8 @@ PORT_BASE_HELP = (
 
 SYNONYMS = {"start": "up", "shell": "manage", "topics": "broker topics"}  # Likely guesses that no similar spelling would correct.
 EDITING_COMMANDS = ("new-service", "makemigrations", "compose")  # These write into a checkout, and need no board.
+# These work despite a mistake in a service's pyproject.toml, so that a running board can still be inspected and stopped.
+TOLERANT_COMMANDS = ("down", "status", "logs", "stop")
 # How they run with only Docker. `python3 -m` imports from the working directory first, so the container runs the checkout's code.
 WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checkout" -w /checkout/cli/src board'
 # The sections of `--help`, the everyday commands first.
@@ -389,6 +391,8 @@ def _run(words: list[str]) -> int:
         )
     # These commands parse their own arguments.
     if name in SCRIPTS and (name != "check" or len(words) == 1):  # check takes no arguments; argparse gives its help
+        if {"-h", "--help"}.isdisjoint(words):
+            _check_manifests(name)
         os.environ.pop("BOARD_COMMAND", None)  # so that the scripts' messages name ./board, not an installed command
         os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
     if name == "broker":
@@ -403,12 +407,24 @@ def _run(words: list[str]) -> int:
         parser.error(f"unrecognized arguments: {' '.join(unknown)}; {PROGRAM} {arguments.command} --help lists the options")
     if arguments.command not in EDITING_COMMANDS:
         deployment().require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
+    _check_manifests(arguments.command)
     command = importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}")
     if "data" not in arguments:
         return int(command.run(arguments))
     arguments.data = arguments.data.expanduser().resolve()
     with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", *EDITING_COMMANDS}):  # Those commands take no --data.
         return int(command.run(arguments))
+
+
+def _check_manifests(command: str) -> None:
+    from board_cli import manifests  # noqa: PLC0415 - it needs servicekit, and --help runs before that is installed
+
+    try:
+        manifests.check()
+    except BadManifest as error:
+        if command not in TOLERANT_COMMANDS:
+            raise
+        sys.stderr.write(f"board: warning: {error}\n")
 
 
 if __name__ == "__main__":

@@ -31,6 +31,7 @@ ALIASES = {
     "board_cli.processes.forks:COPY_SECONDS": "board_cli.processes.forks:FORK_SECONDS",
     "board_cli.processes.forks:FIRST_COPY_SECONDS": "board_cli.processes.forks:FIRST_FORK_SECONDS",
     "board_cli.processes.forks:Forks.settle": "close_startup_servers",
+    "board_cli.routes": "servicekit.rest.route_syntax",
     "board_cli.startup.prepare:MANAGE_TIMEOUT_SECONDS": "board_cli.startup.stores:MANAGE_TIMEOUT_SECONDS",
     "board_cli.startup.prepare:make_keys": "board_cli.startup.stores:make_keys",
     "board_cli.startup.prepare:migrate": "board_cli.startup.stores:migrate",

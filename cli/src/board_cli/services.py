@@ -2,17 +2,19 @@
 
 The launcher, the tests, the checks and docker-compose.yml all use it, so that a new service only needs a new directory.
 Without a checkout, the services are those that are installed. Imports only the standard library: `./board --help` needs it.
+The import succeeds despite an invalid manifest, so that `./board down` still works. `board_cli.manifests` reports the mistake.
 """
 
 import itertools
 import sys
 import tomllib
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from board_cli import routes
+from board_cli.errors import CliError
 
 PACKAGE = Path(__file__).resolve().parent
 ROOT = PACKAGE.parent.parent.parent  # The checkout; it means nothing unless IN_CHECKOUT.
@@ -27,7 +29,7 @@ PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
 ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
 
 
-class BadManifest(Exception):
+class BadManifest(CliError):
     """An invalid `[tool.board]`; the message names the file, the field and the allowed values."""
 
 
@@ -49,7 +51,7 @@ class Service:
     tasks: bool = False  # Whether its worker runs Celery tasks.
     fallback_port: int | None = None  # Where a built-in service moves if a user's older service already has its `port`.
     replays: bool = False  # Whether the console may send dead letters to its /v1/replays. Web knows the built-in ones.
-    routes: tuple[str, ...] = ()  # Its public paths at the board's own address; `board_cli.routes` has the syntax.
+    routes: tuple[str, ...] = ()  # Its public paths at the board's own address; `board_cli.manifests` checks them.
 
     @property
     def is_built_in(self) -> bool:
@@ -83,29 +85,43 @@ def load(directory: Path) -> dict[str, Service]:
 
 def installed() -> dict[str, Service]:
     """Like `load`, for the installed services. Of two with one name, the first on `sys.path` counts, as for a module."""
-    manifests = {path.parent.name: path for entry in reversed(sys.path) for path in Path(entry).absolute().glob(INSTALLED)}
-    return _by_port(manifests.values())
+    return _by_port(_installed_manifests())
+
+
+def declared() -> dict[str, Service]:
+    """Like `load`, for the services of this board, whether it is a checkout or installed."""
+    return _by_port(_manifests())
+
+
+def _manifests() -> list[Path]:
+    return sorted(DIRECTORY.glob("*/pyproject.toml")) if IN_CHECKOUT else _installed_manifests()
+
+
+def _installed_manifests() -> list[Path]:
+    by_name = {path.parent.name: path for entry in reversed(sys.path) for path in Path(entry).absolute().glob(INSTALLED)}
+    return list(by_name.values())
+
+
+def _readable() -> dict[str, Service]:
+    """Like `declared`, but leave out a service whose manifest is invalid, and accept a shared port."""
+    declarations = []
+    for path in _manifests():
+        with suppress(BadManifest):
+            declarations.append(read(path))
+    return {service.name: service for service in _in_port_order(declarations)}
+
+
+def _in_port_order(declarations: list[Service]) -> list[Service]:
+    return sorted((_moved_if_taken(service, declarations) for service in declarations), key=lambda service: service.port)
 
 
 def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
-    declarations = list(map(read, manifests))
-    services = sorted((_moved_if_taken(service, declarations) for service in declarations), key=lambda service: service.port)
+    services = _in_port_order(list(map(read, manifests)))
     for first, second in itertools.pairwise(services):
         if first.port == second.port:
             free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in services})
             raise BadManifest(f"services {first.name} and {second.name} both have port = {first.port}; free are {free}")
-    for first, second in itertools.combinations(services, 2):
-        _refuse_shared_paths(first, second)
     return {service.name: service for service in services}
-
-
-def _refuse_shared_paths(first: Service, second: Service) -> None:
-    for taken, wanted in itertools.product(first.routes, second.routes):
-        if routes.overlap(taken, wanted):
-            raise BadManifest(
-                f"the route {wanted} of {second.name} overlaps {taken} of {first.name}; "
-                f"in its [tool.board], write /{second.name}{wanted}"
-            )
 
 
 def _moved_if_taken(service: Service, services: list[Service]) -> Service:
@@ -116,7 +132,10 @@ def _moved_if_taken(service: Service, services: list[Service]) -> Service:
 
 def read(path: Path) -> Service:
     """Read a service's pyproject.toml, or its copy in a wheel, which also names the package. Raises BadManifest."""
-    manifest = tomllib.loads(path.read_text("utf-8"))
+    try:
+        manifest = tomllib.loads(path.read_text("utf-8"))
+    except (OSError, ValueError) as error:
+        raise BadManifest(f"{path} cannot be read as TOML: {error}") from error
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
     types |= dict.fromkeys(("topics", "reads", "writes", "routes"), list) | {"fallback_port": int, "replays": bool}
@@ -125,22 +144,16 @@ def read(path: Path) -> Service:
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
     if table.get("port") not in PORTS or table.get("fallback_port", 0) not in PORTS:
         raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}; {ADVICE}")
-    for route in table.get("routes", []):
-        if not routes.is_valid(route, path.parent.name):
-            raise BadManifest(
-                f"{path}: [tool.board] the route {route!r} is not allowed; begin it with /v1/ or /{path.parent.name}/v1/, "
-                "and write {id} for a number or {name} for any one segment"
-            )
     source_packages = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
     packages = [manifest["package"]] if "package" in manifest else source_packages
     if len(packages) != 1:
         raise BadManifest(f"{path.parent}: there must be one package with settings, src/PACKAGE/settings.py")
     table |= {key: tuple(value) for key, value in table.items() if isinstance(value, list)}
-    description = manifest["project"]["description"]
+    description = manifest.get("project", {}).get("description", "")
     return Service(path.parent.name, packages[0], description, directory=path.parent, **table)
 
 
-SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()
+SERVICES = _readable()
 TOPICS = tuple(topic for service in SERVICES.values() for topic in service.topics)
 GROUPS = tuple(service.group for service in SERVICES.values() if service.group)
 # The groups whose data the pages show. A user's own group may be stopped or broken, so only a purge waits for that.

@@ -165,6 +165,11 @@ def test_no_spelling_reaches_an_internal_route(address: Address, stub: Stub) -> 
     assert stub.received == []
 
 
+def test_an_unpublished_path_names_the_file_that_would_publish_it(address: Address) -> None:
+    title = json.loads(address.ask("GET", "/read-view/v1/tags").body)["title"]
+    assert "routes in services/read-view/pyproject.toml" in title
+
+
 def test_the_service_gets_the_token_and_no_other_credential(address: Address, stub: Stub) -> None:
     passed = {"authorization": "Bearer t", "idempotency-key": "k", "prefer": "handling=strict", "x-correlation-id": "c"}
     dropped = ("Cookie", "X-Service-Key", "X_Service_Key", "X-Forwarded-For", "X-Forwarded-Host", "Proxy-Authorization", "X-Hop")

@@ -4,7 +4,8 @@ import re
 import textwrap
 from collections.abc import Sequence
 
-from board_cli import routes
+from servicekit.rest import route_syntax
+
 from board_cli.deployment.layout import HOST, PORT_BASE
 from board_cli.services import ROOT, Service
 
@@ -48,4 +49,4 @@ def renewed(text: str, services: Sequence[Service]) -> str:
 
 
 def _expression(declared: Sequence[str]) -> str:
-    return "^(" + "|".join(routes.expression(route) for route in declared) + ")$"
+    return "^(" + "|".join(route_syntax.expression(route) for route in declared) + ")$"

@@ -8,6 +8,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
+from board_cli import manifests
 from board_cli.clients import queues
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.containers import ComposeLayout
@@ -39,6 +40,7 @@ def main() -> None:
     servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
     layout = ComposeLayout(Path(os.environ["BOARD_DATA"]), external_broker=servers)
     try:
+        manifests.check()
         kafka_clients.use(layout)
         _wait_for_brokers(servers)
         # The levels come first, because they decide whether the periodic jobs can use share groups.

@@ -7,6 +7,7 @@ import sys
 
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
+from board_cli import manifests
 from board_cli.clients import queues
 from board_cli.deployment.containers import helm_release
 from board_cli.deployment.layout import BROKERS, Layout
@@ -87,6 +88,7 @@ def main() -> None:
     parser.add_argument("--throttle", type=int, help="the value kafka.throttle")
     options = parser.parse_args()
     try:
+        manifests.check()
         layout, _ = require_running(default_data())
         if options.step == "test":
             smoke_test.run(layout)

@@ -6,25 +6,28 @@ directory, and the time since which saved files count, which is from before the 
 
 import ast
 import sys
+import tomllib
 import traceback
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+from typing import Any
 
 import watchfiles
 
-from board_cli import hints
+from board_cli import hints, manifests
 from board_cli.clients import supervisor
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes import sources
-from board_cli.services import DIRECTORY, ROOT, SERVICES, Service
+from board_cli.services import DIRECTORY, ROOT, SERVICES, BadManifest, Service
 from board_cli.startup import stores
 from board_cli.startup.steps import Say
 from board_cli.terminal import Terminal
 
 QUIET_MS = 100  # A burst of saves ends after this pause.
 TIMEOUT_MS = 1000
+MANIFESTS = "*/pyproject.toml"
 
 
 class Reloader:
@@ -37,9 +40,10 @@ class Reloader:
         self.watched = {directory for directories in self._directories.values() for directory in directories}
         self._versions = {path: version for path, version in self._scan().items() if version < since_ns}
         self._unmigrated: set[Service] = set()
+        self._manifests_at_start = {path: _without_routes(path) for path in DIRECTORY.glob(MANIFESTS)}
 
     def _scan(self) -> dict[Path, int]:
-        return sources.versions(self.watched) | sources.change_times(DIRECTORY.glob("*/pyproject.toml"))
+        return sources.versions(self.watched) | sources.change_times(DIRECTORY.glob(MANIFESTS))
 
     def reload(self) -> None:
         """Act on the files that were added, changed or removed since the last call."""
@@ -49,9 +53,11 @@ class Reloader:
         for path in changed:
             sources.forget_bytecode(path)
             self._check(path)
+        rerouted = self._rerouted_services([path for path in changed if path.match(MANIFESTS)])
         concerned = []
         for service, directories in self._directories.items():
-            if files := [path for path in changed if sources.concerns(path, directories)]:
+            files = [path for path in changed if sources.concerns(path, directories)]
+            if files or service.name in rerouted:
                 concerned.append(service.name)
                 self._migrate(service, files)
         if not concerned:
@@ -61,10 +67,26 @@ class Reloader:
         names = [spec.name for spec in self._layout.processes() if spec.name.split()[0] in concerned]
         supervisor.request(self._layout, supervisor.Action.RELOAD, names)
 
+    def _rerouted_services(self, changed_manifests: list[Path]) -> set[str]:
+        """Return the services that must restart to see new `routes`, and say what else these manifests need."""
+        if not changed_manifests:
+            return set()
+        try:
+            manifests.check()
+        except BadManifest as error:
+            self._say(str(error))
+            return set()
+        names = set()
+        for path in changed_manifests:
+            if _without_routes(path) == self._manifests_at_start.get(path):
+                self._say(f"if you have changed routes, run {PROGRAM} compose, which writes them into the Caddyfile")
+                names |= {path.parent.name, "web"}  # Web forwards the routes, and the service answers CORS requests for them.
+            else:
+                self._say(f"{_shown(path)} changed; that takes effect when you stop the board and start it again")
+        return names
+
     def _check(self, path: Path) -> None:
         """Report what a restart would not show, such as a syntax error in a module that is imported only later."""
-        if path.name == "pyproject.toml":
-            self._say(f"{_shown(path)} changed; that takes effect when you stop the board and start it again")
         if path.suffix != ".py":
             return
         try:
@@ -91,6 +113,16 @@ class Reloader:
             self._say(f"{error}\nmend it and save, or run {PROGRAM} manage {service.name} migrate")
         else:
             self._unmigrated.remove(service)
+
+
+def _without_routes(manifest: Path) -> dict[str, Any]:
+    """Return the settings of a pyproject.toml that only a new start of the board applies; none if it is unreadable."""
+    try:
+        tables = tomllib.loads(manifest.read_text("utf-8"))
+    except (OSError, ValueError):
+        return {}
+    tables.get("tool", {}).get("board", {}).pop("routes", None)
+    return tables
 
 
 def _shown(path: Path) -> str:

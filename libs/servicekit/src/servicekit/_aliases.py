@@ -79,6 +79,8 @@ ALIASES = {
     "servicekit.parsing:REMEMBERED": "servicekit.rest.parsing:CACHE_SIZE",
     "servicekit.parsing:REMEMBERED_LENGTH": "servicekit.rest.parsing:CACHED_LENGTH_MAX",
     "servicekit.republishing.examining:PATIENCE_SECONDS": "servicekit.upkeep.republishing.examining:RETRY_TIMEOUT_SECONDS",
+    "servicekit.rest.public_routes:PLACEHOLDERS": "servicekit.rest.route_syntax:PLACEHOLDERS",
+    "servicekit.rest.public_routes:expression": "servicekit.rest.route_syntax:expression",
     "servicekit.revocations:SILENCE_SECONDS": "servicekit.rest.revocations:REFRESH_SECONDS",
     "servicekit.sqlite_turns:turn": "servicekit.db.sqlite_lock:write_lock",
     "servicekit.inbox.positions:MISTAKE": "servicekit.inbox.outages:MISTAKE",

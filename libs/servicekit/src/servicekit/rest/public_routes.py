@@ -1,4 +1,4 @@
-"""Reads the public routes of services, from `routes` in each one's `[tool.board]`. `board_cli.routes` describes their syntax."""
+"""Reads the public routes of services, from `routes` in each one's `[tool.board]`. `route_syntax` describes their syntax."""
 
 import re
 import sys
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-PLACEHOLDERS = {"{id}": "[0-9]+", "{name}": "[^/]+"}
+from servicekit.rest import route_syntax
 
 
 def manifests() -> dict[str, Path]:
@@ -29,11 +29,6 @@ def declared_in(manifest: Path) -> list[str]:
     return list(table.get("routes", []))
 
 
-def expression(route: str) -> str:
-    """Return the regular expression for the paths of a declared route."""
-    return "/".join(PLACEHOLDERS.get(segment, re.escape(segment)) for segment in route.split("/"))
-
-
 def is_public(own_path: str) -> bool:
     """Return whether the running service publishes this path of its own port."""
     return any(pattern.fullmatch(own_path) for pattern in _own_patterns())
@@ -46,4 +41,4 @@ def _own_patterns() -> list[re.Pattern[str]]:
     if manifest is None:
         return []
     own_routes = [route[route.index("/v1/") :] for route in declared_in(manifest)]  # Without a leading /NAME.
-    return [re.compile(expression(route)) for route in own_routes]
+    return [re.compile(route_syntax.expression(route)) for route in own_routes]

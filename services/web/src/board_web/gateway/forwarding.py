@@ -74,7 +74,7 @@ class Gateway:
     async def _respond(self, service: Service, request: HttpRequest, scope: Scope, receive: Receive) -> Response | None:
         """Check the request and forward it. Return None if the client has left before sending all of it."""
         if not service.publishes(request.path):
-            return refusals.problem(HTTPStatus.NOT_FOUND, "not_found", "this path is not published")
+            return refusals.not_published(service.name)
         if _announces_too_much(request):
             return refusals.too_large()
         try:

@@ -14,6 +14,11 @@ from board_web.gateway.upstream import Response
 log = logging.getLogger(__name__)
 
 
+def not_published(service_name: str) -> Response:
+    title = f"this path is not published; routes in services/{service_name}/pyproject.toml lists those that are"
+    return problem(HTTPStatus.NOT_FOUND, "not_found", title)
+
+
 def too_large() -> Response:
     title = problems.what_is_allowed(RequestDataTooBig()) or ""
     return problem(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "too_large", title)

@@ -1,6 +1,6 @@
 """The public routes of the services, from `routes` in each service's `[tool.board]`.
 
-`board_cli.routes` describes their syntax, and checks it before a board starts.
+`servicekit.rest.route_syntax` describes their syntax, and the command line checks it before a board starts.
 """
 
 import functools
@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass
 
 from django.conf import settings
-from servicekit.rest import public_routes
+from servicekit.rest import public_routes, route_syntax
 from servicekit.runtime import environment
 
 WEB = "web"
@@ -48,7 +48,7 @@ class Service:
 
     @functools.cached_property
     def _pattern(self) -> re.Pattern[str]:
-        return re.compile("|".join(public_routes.expression(route) for route in self.routes))
+        return re.compile("|".join(route_syntax.expression(route) for route in self.routes))
 
 
 @functools.cache
