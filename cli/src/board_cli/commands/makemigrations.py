@@ -1,4 +1,4 @@
-"""`./board makemigrations NAME`: run Django's makemigrations for a service. It needs no running board, and opens no data."""
+"""`./board makemigrations NAME …`: run Django's makemigrations for a service. It needs no running board, and opens no data."""
 
 import argparse
 
@@ -15,4 +15,5 @@ def run(arguments: argparse.Namespace) -> int:
     sources = service.directory / "src"
     # Django ignores an app without a directory of migrations unless it is named. Web has several apps, none named like it.
     labels = [service.package] if (sources / service.package / "models.py").exists() else []
-    return manage_without_board(service, ["makemigrations", *labels])
+    words = getattr(arguments, "words", [])  # A program for an earlier release passes none.
+    return manage_without_board(service, ["makemigrations", *labels, *words])
