@@ -243,3 +243,17 @@ def test_leaving_the_debugger_keeps_the_event_and_restores_the_terminal(copy: So
         assert terminal.process.wait(ANSWER_TIMEOUT_SECONDS) == 0
         assert termios.tcgetattr(terminal.device)[tty.LFLAG] & termios.ECHO
         wait_until(lambda: is_counted(copy, post_id), "the supervised worker")
+
+
+def test_reset_knows_all_that_a_board_stores(copy: SourceCopy, tmp_path: Path) -> None:
+    """It resets a directory with the same entries, because the other tests still need the board."""
+    assert "a board already runs" in copy.run("reset", "--yes").stderr
+    data = tmp_path / "data"
+    data.mkdir()
+    for entry in copy.layout.data.iterdir():
+        if entry.is_dir():
+            (data / entry.name).mkdir()
+        else:
+            (data / entry.name).touch()
+    copy.must("reset", "--yes", "--data", str(data))
+    assert [path.name for path in data.iterdir()] == ["run"]

@@ -46,7 +46,7 @@ TOLERANT_COMMANDS = ("down", "status", "logs", "stop")
 WITH_CHECKOUT = 'docker compose run --rm -u "$(id -u):$(id -g)" -v "$PWD:/checkout" -w /checkout/cli/src board'
 # The sections of `--help`, the everyday commands first.
 COMMAND_GROUPS = {
-    "run": ("up", "down", "status", "seed", "logs", "restart", "stop"),
+    "run": ("up", "down", "status", "seed", "logs", "restart", "stop", "reset"),
     "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
     "data": ("backup", "restore", "import", "export", "purge", "move-uploads", "verify", "republish", "jobs"),
     "Kafka": ("brokers", "groups", "metrics", "broker"),
@@ -140,6 +140,8 @@ def build_parser() -> argparse.ArgumentParser:
 
     _add_up_command(add)
     add("down", "End the board that runs on the data directory.")
+    reset = add("reset", "Delete the data of a learner's stopped board, to begin with an empty one; a club's is refused.")
+    reset.add_argument("--yes", action="store_true", help="do not ask first")
     add("status", "Show every process; exit status 0 only when everything is healthy.")
     add(
         "groups",

@@ -120,3 +120,12 @@ def _describe_task(task: Task) -> str:
 def plain_table(*columns: str) -> Table:
     """Return a table without borders, like those of Kafka's tools."""
     return Table(*columns, box=None, pad_edge=False, header_style="bold")
+
+
+def confirms(question: str) -> bool:
+    """Ask before a deletion, and return whether the answer is yes. The end of the input counts as no."""
+    try:
+        answer = input(f"{question} This cannot be undone. [y/N] ")
+    except EOFError:
+        return False
+    return answer.strip().lower() in ("y", "yes")

@@ -78,6 +78,10 @@ class ComposeDeployment(ContainerDeployment):
         return ["    docker compose up --wait"]
 
     def require_offered(self, command: str) -> None:
+        if command == "reset":
+            raise CliError(
+                "under Docker Compose, `docker compose down --volumes` deletes all data, even a club's, without asking"
+            )
         if command not in (*COMPOSE_COMMANDS, "brokers"):  # `brokers` refuses by itself, with one exception.
             raise CliError(
                 f"{command} does not work under Docker Compose; these do: {', '.join(COMPOSE_COMMANDS)}. "

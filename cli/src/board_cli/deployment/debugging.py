@@ -7,10 +7,10 @@ import contextlib
 import os
 import sqlite3
 
+from board_cli.deployment import clubs
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.services import SERVICES
 
 
 def turn_on(layout: Layout, what: str) -> None:
@@ -24,21 +24,11 @@ def turn_on(layout: Layout, what: str) -> None:
 
 
 def _objection(layout: Layout) -> str | None:
-    if layout.public_url:
-        return f"other machines can reach this board at {layout.public_url} (BOARD_PUBLIC_URL)"
-    if os.environ.get("BOARD_PROXY", "").strip():
-        return "other machines can reach this board (BOARD_PROXY)"
-    fixed_mode = os.environ.get("BOARD_MODE", "").strip().lower()
-    if fixed_mode == "club":
-        return "this is a club's board (BOARD_MODE)"
-    if not fixed_mode and _is_stored_as_club(layout):
-        return "this is a club's board, by its site settings"
+    if reason := clubs.objection(layout):
+        return reason
+    if os.environ.get("BOARD_MODE", "").strip():  # It overrides the choice of staff.
+        return None
+    with contextlib.suppress(sqlite3.Error):  # The web service then decides when it starts.
+        if clubs.is_stored_as_club(layout):
+            return clubs.STORED_AS_CLUB
     return None
-
-
-def _is_stored_as_club(layout: Layout) -> bool:
-    """Read the choice of staff. Where that fails, as on a new board, the web service decides when it starts."""
-    address = f"{layout.database_file(SERVICES['web']).as_uri()}?mode=ro"
-    with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(address, uri=True)) as database:
-        return database.execute("SELECT 1 FROM site WHERE mode = 'club'").fetchone() is not None
-    return False
