@@ -1,6 +1,7 @@
 """`./board check`: finds the mistakes that need no running system, in parallel, and prints one line for each step.
 
 It runs ruff, djade, mypy, import-linter, Django's deployment checks, and the tests of the style rules and of the released names.
+`./board check SERVICE` runs only the steps about that service and the events, and the check of the layers.
 """
 
 import os
@@ -33,7 +34,7 @@ DJANGO = {
     "libs/servicekit/src libs/events/src/board_rules libs/events/tests/mistakes.py": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
-TEMPLATES = sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))
+TEMPLATES = sorted(path.relative_to(ROOT) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))
 SETTINGS = {
     # The settings need a database URL, but the database is never opened.
     "DATABASE_URL": "sqlite:////dev/null",
@@ -71,6 +72,19 @@ def tests(name: str, directory: str, files: tuple[str, ...]) -> Step:
     return Step(f"{name} (pytest)", command, {"DJANGO_SETTINGS_MODULE": "", "PYTEST_ADDOPTS": ""})
 
 
+def lint(*directories: str) -> list[Step]:
+    """Return the steps that check the style of the Python files and the templates below these directories."""
+    steps = [
+        Step("lint (ruff)", ("ruff", "check", *directories)),
+        Step("format (ruff)", ("ruff", "format", "--check", *directories)),
+    ]
+    templates = [path for path in TEMPLATES if any(path.is_relative_to(directory) for directory in directories)]
+    if templates:
+        command = ("djade", "--check", "--target-version", "5.2", *map(str, templates))
+        steps.append(Step("format of the templates (djade)", command))
+    return steps
+
+
 def layers() -> str:
     """Return the configuration in .importlinter, with the packages of a user's services added to every list of services."""
     text, web = (ROOT / ".importlinter").read_text("utf-8"), "    board_web\n"
@@ -79,9 +93,7 @@ def layers() -> str:
 
 
 STEPS = (
-    Step("lint (ruff)", ("ruff", "check", ".")),
-    Step("format (ruff)", ("ruff", "format", "--check", ".")),
-    Step("format of the templates (djade)", ("djade", "--check", "--target-version", "5.2", *TEMPLATES)),
+    *lint("."),
     tests("style rules", "tests/tidy", STYLE_RULES),
     tests("released names", "tests/promises", RELEASED_NAMES),
     Step(f"types of {', '.join(PLAIN)} (mypy --strict)", ("mypy", *PLAIN)),
@@ -90,18 +102,26 @@ STEPS = (
 )
 
 
+def steps_of(service: Service) -> tuple[Step, ...]:
+    """Return the steps for one service. They include the events, because a feature of a service usually changes those too."""
+    directory = f"services/{service.name}"
+    types = django_types(f"{directory}/src libs/events/src/board_events", f"{service.package}.settings")
+    return (*lint(directory, "libs/events"), types, deployment(service))
+
+
 def run(step: Step) -> "subprocess.CompletedProcess[str]":
     tool, *arguments = step.command
     environment = {**os.environ, "MYPYPATH": "", **step.environment}
     return subprocess.run([str(BIN / tool), *arguments], cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 
 
-def main() -> int:
+def main(service_name: str | None = None) -> int:
+    chosen = STEPS if service_name is None else steps_of(SERVICES[service_name])
     failed = []
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file, ThreadPoolExecutor(os.cpu_count()) as pool:
         file.write(layers())
         file.flush()
-        steps = (*STEPS, Step("layers (import-linter)", ("lint-imports", "--config", file.name)))
+        steps = (*chosen, Step("layers (import-linter)", ("lint-imports", "--config", file.name)))
         for step, done in zip(steps, pool.map(run, steps), strict=True):
             print(f"{'ok    ' if done.returncode == 0 else 'FAILED'} {step.name}", flush=True)
             if done.returncode != 0:
@@ -112,4 +132,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(*sys.argv[1:]))

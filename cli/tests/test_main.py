@@ -34,6 +34,7 @@ def test_options_have_their_defaults_and_accept_values() -> None:
         (["drill", "leader-dies", "--language", "fr"], "argument --language: invalid choice: 'fr'"),
         (["up", "--fast"], "unrecognized arguments: --fast; ./board up --help lists the options"),
         (["up", "--data", ""], "argument --data: it is empty; the name of a directory is needed"),
+        (["check", "populra"], "argument SERVICE: invalid choice: 'populra'"),
         (["fly"], "invalid choice: 'fly'"),
         ([], "required: COMMAND"),
     ],
@@ -98,6 +99,7 @@ def test_down_succeeds_if_no_board_is_running(tmp_path: Path, capsys: pytest.Cap
         (["simulate", "--kind", "process", "--seed", "7"], "simulation/simulate.py"),
         (["bench", "--brokers", "3"], "bench/run.py"),
         (["check"], "tools/check.py"),
+        (["check", "popular"], "tools/check.py"),
         (["release", "1.2.0", "--record", "HEAD"], "tools/release.py"),
     ],
 )

@@ -337,3 +337,11 @@ def test_every_test_of_the_repository_belongs_to_one_suite_or_to_the_checks() ->
     assert len(files) > 50
     checked = [word for step in check.STEPS if step.command[0] == "pytest" for word in step.command]
     assert [str(path) for path in files if sum(suite.holds(path) for suite in SUITES) + checked.count(str(path)) != 1] == []
+
+
+@pytest.mark.parametrize("name", ["popular", "web"])
+def test_the_check_of_one_service_names_no_other_code(name: str) -> None:
+    steps = check.steps_of(check.SERVICES[name])
+    paths = {word for step in steps for word in step.command if "/" in word} - {"services/mypy.ini"}
+    assert all(path.startswith((f"services/{name}", "libs/events", ".mypy_cache")) for path in paths)
+    assert {step.command[0] for step in steps} == {"ruff", "mypy", "python", *["djade"] * (name == "web")}

@@ -27,7 +27,7 @@ from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
-from board_cli.services import IN_CHECKOUT, ROOT, BadManifest
+from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, BadManifest
 
 DEFAULT_DATA = default_data()
 SEED_POSTS_MAX = 200_000  # The largest board that `./board bench size` has measured.
@@ -157,17 +157,18 @@ def build_parser() -> argparse.ArgumentParser:
     _add_drill_command(add)
     needs = "" if IN_CHECKOUT else " Needs a checkout."
     _add_editing_commands(add, needs)
+    check = add("check", f"Lint, types, layers: of everything, or much faster of one service.{needs}", data=False)
+    check.add_argument("service", nargs="?", choices=SERVICES, metavar="SERVICE", help="such as article")
     for name, help_text in (
         ("test", f"Run the tests; {PROGRAM} test --help shows the suites."),
         ("simulate", f"Run simulated clusters under faults, seed after seed; {PROGRAM} simulate --help shows the options."),
         ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `all`; --help shows the options."),
-        ("check", "Lint, types, layers."),
         ("pictures", "Take a picture of every page of the running board."),
         ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
         ("release", "Set the version, write the snapshots of the release, commit, and create the tag."),
     ):
-        commands.add_parser(name, description=help_text, add_help=name == "check")
+        commands.add_parser(name, description=help_text, add_help=False)
         summaries[name] = help_text + needs
     commands.add_parser("broker")
     parser.description = _describe_commands(summaries)
@@ -392,10 +393,12 @@ def _run(words: list[str]) -> int:
         raise CliError(
             f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
         )
-    # These commands parse their own arguments.
-    if name in SCRIPTS and (name != "check" or len(words) == 1):  # check takes no arguments; argparse gives its help
+    # These commands get their arguments unchanged.
+    if name in SCRIPTS:
         if {"-h", "--help"}.isdisjoint(words):
             _check_manifests(name)
+        if name == "check":  # Its script has no parser, so that its help works before the tools are installed.
+            build_parser().parse_args(words)
         os.environ.pop("BOARD_COMMAND", None)  # so that the scripts' messages name ./board, not an installed command
         os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
     if name == "broker":
