@@ -39,7 +39,9 @@ def test_two_services_cannot_share_a_path(tmp_path: Path, route: str) -> None:
 def test_the_caddyfile_publishes_only_what_is_declared(tmp_path: Path) -> None:
     found = declared(tmp_path, tags=["/v1/tags.json", "/tags/v1/a/{id}"], older=[])
     text = caddyfile.renewed(caddyfile.BEGIN + caddyfile.END, found)
-    assert r"path_regexp ^(/v1/tags\.json|/tags/v1/a/[0-9]+)$" in text
+    expression = text.partition("@tags-routes path_regexp `")[2].partition("`")[0]
+    paths = ["/v1/tags.json", "/tags/v1/a/7", "/v1/tags-json", "/tags/v1/a/b", "/", ""]
+    assert [path for path in paths if re.search(expression, path)] == paths[:2]
     assert "reverse_proxy 127.0.0.1:8008" in text
     assert "older" not in text
     assert caddyfile.renewed("an operator's own file", found) == "an operator's own file"
@@ -72,3 +74,14 @@ def test_a_mistake_is_one_line_and_the_board_can_still_be_stopped(tmp_path: Path
     assert refused.returncode == 1 and "services/tags/pyproject.toml" in line and message in line
     stopped = board("down", "--data", str(tmp_path / "data"))
     assert stopped.returncode == 0 and message in stopped.stderr
+
+
+def test_git_merges_the_caddyfiles_of_two_branches_that_add_routes(tmp_path: Path) -> None:
+    def text(*added: str) -> str:
+        service = Service("tags", "tags", "", 8, routes=("/v1/b", "/v1/d", *added))
+        return caddyfile.renewed(caddyfile.BEGIN + caddyfile.END, [service])
+
+    for name, content in {"ours": text("/v1/a"), "base": text(), "theirs": text("/v1/c")}.items():
+        (tmp_path / name).write_text(content)
+    merged = subprocess.check_output(["git", "merge-file", "--stdout", "ours", "base", "theirs"], cwd=tmp_path, text=True)
+    assert merged == text("/v1/a", "/v1/c")

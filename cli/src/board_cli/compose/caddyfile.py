@@ -49,4 +49,9 @@ def renewed(text: str, services: Sequence[Service]) -> str:
 
 
 def _expression(declared: Sequence[str]) -> str:
-    return "^(" + "|".join(route_syntax.expression(route) for route in declared) + ")$"
+    """Return the expression with one route on each line, in sorted order, so that Git can merge the routes of two branches.
+
+    Each line break and its indentation is an alternative of its own. It matches no path, because a path begins with a slash.
+    """
+    lines = [f"|{route_syntax.expression(route)}|\n" for route in sorted(declared)]
+    return "`^(\n" + "".join(lines) + ")$`"
