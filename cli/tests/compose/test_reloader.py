@@ -101,12 +101,12 @@ def test_added_changed_and_deleted_sources_are_reported_once(tmp_path: Path) -> 
     for name in ("changed.py", "deleted.json", "same.py"):
         save(tmp_path / name, "1")
     changes = Changes([tmp_path], [tmp_path / "pyproject.toml"])
-    for name in ("added.mo", "pyproject.toml", "page.html", ".#lock.py"):
+    for name in ("added.po", "pyproject.toml", "page.html", ".#lock.py"):
         save(tmp_path / name, "1")
     os.utime(tmp_path / "changed.py", (1, 1))  # As when an older copy is moved into place.
     (tmp_path / "deleted.json").unlink()
     (tmp_path / "same.py").chmod(0o600)
-    assert [path.name for path in changes.take()] == ["added.mo", "changed.py", "deleted.json", "pyproject.toml"]
+    assert [path.name for path in changes.take()] == ["added.po", "changed.py", "deleted.json", "pyproject.toml"]
     assert changes.take() == []
 
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 # A process reads these once: code, the events' schemas, and translations. In debug mode it reads templates and styles each time.
-LOADED_SUFFIXES = (".py", ".json", ".mo")
+LOADED_SUFFIXES = (".py", ".json", ".po", ".mo")
 # A service that `new-service` wrote declares no dependency, and uses these.
 COMMON_LIBRARIES = ("servicekit", "events")
 _NO_OPERATIONS = re.compile(rb"^ +operations = \[\s*\]", re.MULTILINE)

@@ -169,6 +169,7 @@ ALIASES = {
     "board_web.pages.forms:REQUIRED": "board_web.ui.forms:REQUIRED",
     "board_web.pages.forms:ReasonForm": "board_web.ui.forms:ReasonForm",
     "board_web.pages.forms:TOO_LONG": "board_web.ui.forms:TOO_LONG",
+    "board_web.pages.management.commands.messages:LOCALE": "board_web.pages.catalogs:LOCALE",
     "board_web.pages.markdown:HEADING_MAX": "board_web.markup.tokens:HEADING_MAX",
     "board_web.pages.middleware:UnknownProxyMiddleware": "board_web.pages.proxy_problems:ProxyProblemsMiddleware",
     "board_web.pages.templatetags.board:REMEMBERED": "board_web.pages.templatetags.board:CACHE_ENTRIES",

@@ -1,6 +1,8 @@
-"""Django app configuration of the main pages, with a purge hook and a thread that runs beside the web server."""
+"""Django app configuration of the main pages, with the translations, a purge hook and a thread that runs beside the web server."""
 
 from django.apps import AppConfig
+
+from board_web.pages import catalogs
 
 
 class PagesConfig(AppConfig):
@@ -8,3 +10,6 @@ class PagesConfig(AppConfig):
     label = "pages"
     after_purge = ("board_web.pages.erasing.forget_writes",)  # Called by the purge, which erases deleted texts from disk.
     beside_pages = ("board_web.pages.unread.follow",)  # Starts the thread that caches the newest posts, for unread counts.
+
+    def ready(self) -> None:
+        catalogs.install()

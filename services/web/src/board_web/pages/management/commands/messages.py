@@ -1,30 +1,21 @@
-"""`manage.py messages`: extract the translatable texts from code and templates, and compile the translations.
+"""`manage.py messages`: extract the translatable texts from code and templates into the .po files.
 
-Unlike Django's `makemessages` and `compilemessages`, it needs only Babel, not GNU gettext. Run it after changing any text,
-translate the new entries in the .po file, and run it again.
+Unlike Django's `makemessages`, it needs only Babel, not GNU gettext. Run it after changing any text, and translate the entries
+that it names. `board_web.pages.catalogs` compiles the files.
 """
 
 import io
 from pathlib import Path
 from typing import Any
 
-from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.utils.translation.template import templatize
 
+from board_web.pages.catalogs import catalog_path, languages
+
 PACKAGE = Path(__file__).resolve().parents[3]
-LOCALE = PACKAGE / "pages" / "locale"
 KEYWORDS = {"_": None, "gettext": None, "gettext_lazy": None, "gettext_noop": None, "ngettext": (1, 2)}
 LINE_LENGTH = 130
-
-
-def catalog_path(language: str) -> Path:
-    return LOCALE / language / "LC_MESSAGES" / "django.po"
-
-
-def languages() -> list[str]:
-    """Return the languages other than English, in which the source is written."""
-    return [code for code, _ in settings.LANGUAGES if code != "en"]
 
 
 def sources() -> Any:
@@ -56,11 +47,10 @@ def updated(language: str) -> Any:
 
 
 class Command(BaseCommand):
-    help = "Update and compile the translations."
+    help = "Update the translations from the texts in the source."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def handle(self, *args: Any, **options: Any) -> None:
-        from babel.messages.mofile import write_mo  # noqa: PLC0415
         from babel.messages.pofile import write_po  # noqa: PLC0415
 
         missing = []
@@ -68,8 +58,6 @@ class Command(BaseCommand):
             catalog = updated(language)
             with catalog_path(language).open("wb") as file:
                 write_po(file, catalog, width=LINE_LENGTH, no_location=True, sort_output=True, omit_header=True)
-            with catalog_path(language).with_suffix(".mo").open("wb") as file:
-                write_mo(file, catalog)
             missing += [f"{language}: {message.id!r}" for message in catalog if message.id and not "".join(message.string or ())]
         if missing:
             raise CommandError("\n".join(["not translated yet:", *missing]))
