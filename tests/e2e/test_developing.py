@@ -127,6 +127,22 @@ def test_a_syntax_error_is_shown_and_the_next_save_loses_no_event(copy: SourceCo
     wait_until(lambda: is_counted(copy, post["id"]), "the event that waited")
 
 
+def test_leaving_a_branch_with_a_higher_shape_shows_the_cause_and_the_cure(copy: SourceCopy) -> None:
+    path = copy.root / "services/popular/src/popular/projection.py"
+    original = path.read_text("utf-8")
+    save(copy, path, original.replace("\nSHAPE = ", "\nSHAPE = 1 + "))
+    copy.wait_ready()
+    copy.must("manage", "popular", "rebuild")
+    save(copy, path, original)
+
+    cure = "\n    ./board manage popular rebuild\n    ./board restart popular-worker\n"
+    wait_until(lambda: cure in output(copy), "the advice in the terminal")
+    status = copy.run("status")
+    assert status.returncode == 1 and "a higher SHAPE" in status.stdout and cure in status.stdout
+    copy.shell(cure)
+    assert copy.processes()["popular worker"]["status"] == "ready"
+
+
 def test_a_new_migration_is_applied(copy: SourceCopy) -> None:
     models = copy.root / SOURCE / "models.py"
     save(copy, models, models.read_text() + "    letters = models.IntegerField(null=True)\n")

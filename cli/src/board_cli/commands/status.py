@@ -24,6 +24,7 @@ from board_cli.deployment.state import ProcessState, State, require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.processes import newer_shape
 from board_cli.services import SERVICES, TOPICS
 from board_cli.startup import partitions
 from board_cli.terminal import Terminal, plain_table
@@ -93,7 +94,7 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
         while (health := _health(process, spec)).startswith(NEEDS_REPAIR) and time.monotonic() < deadline:
             time.sleep(POLL_SECONDS)
         if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS, NOT_READY, MAIL_WAITS)):
-            details.append(f"{spec.name.removesuffix(' worker')} {health}")
+            details.append(f"{spec.name.removesuffix(' worker')} {newer_shape.with_commands(health, spec.name)}")
             health = health.partition(":")[0]
         if health.startswith(NOTED):
             details.append(f"{spec.name}: {health.removeprefix(NOTED)}")
@@ -130,6 +131,9 @@ def _mail_problem(layout: Layout) -> str | None:
 
 
 def _health(process: ProcessState, spec: ProcessSpec) -> str:
+    if process.status == "starting" and spec.ready_url is not None:  # It may be running, and know what it lacks.
+        health = _readiness(spec.ready_url)
+        return health if health.startswith(NOT_READY) else process.status
     if process.status != "ready":
         return process.status
     url = spec.ready_url or spec.metrics_url  # A broker that hangs is still "ready" to the supervisor.

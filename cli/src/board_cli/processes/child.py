@@ -5,6 +5,7 @@ It has its own session, so Ctrl-C reaches only the supervisor. On Linux it dies 
 
 import contextlib
 import http.client
+import json
 import os
 import signal
 import socket
@@ -43,6 +44,8 @@ class Child:
         self.kill_at: float | None = None  # After `ask_to_end`: when it is killed, by time.monotonic().
         self.stays_stopped = False  # Whether `./board stop` has ended it.
         self._liveness: LivenessProbe | None = None
+        self.problem = ""  # What its /readyz reported as missing at the last `is_ready`, if anything.
+        self.has_shown_problem = False  # Whether the supervisor has printed that since the last start.
 
     def start(self) -> None:
         """Start the process. Raises OSError if the program or the log file cannot be opened."""
@@ -52,14 +55,19 @@ class Child:
             self.process = launch(self.spec, log, self._fork)
         self.started_at = time.monotonic()
         self.restart_at = None
+        self.problem, self.has_shown_problem = "", False
         self.state.status, self.state.pid = "starting", self.process.pid
         if self._liveness is not None:
             self._liveness.close()
         self._liveness = LivenessProbe(self.spec.liveness_port) if self.spec.liveness_port else None
 
     def is_ready(self) -> bool:
-        """Return whether the process, and each part that runs in it, is ready."""
-        return all(map(_is_ready, (self.spec, *self.spec.parts)))
+        """Return whether the process, and each part that runs in it, is ready. It updates `problem`."""
+        for spec in (self.spec, *self.spec.parts):
+            is_ready, self.problem = _readiness(spec)
+            if not is_ready:
+                return False
+        return True
 
     def is_frozen(self) -> bool:
         """Return whether it is a worker that should be running, but has stopped responding. Call this regularly."""
@@ -124,18 +132,24 @@ class Child:
         return "\n".join(f"    {line}" for line in lines[-count:])
 
 
-def _is_ready(spec: ProcessSpec) -> bool:
-    """Return whether its readiness URL responds with success. Without a URL, an open port is enough."""
+def _readiness(spec: ProcessSpec) -> tuple[bool, str]:
+    """Return whether its readiness URL responds with success, and its problems. Without a URL, an open port is enough."""
     try:
         if spec.ready_url is None:
             with socket.create_connection((HOST, spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
-                return True
+                return True, ""
         # `board_cli.deployment.loopback` is not used, because requests would take a quarter of the supervisor's memory.
         url = urlsplit(spec.ready_url)
         with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
             connection.request("GET", url.path)
             with connection.getresponse() as response:
-                response.read()
-                return response.status < http.client.BAD_REQUEST
+                return response.status < http.client.BAD_REQUEST, _problems_in(response.read())
     except (OSError, http.client.HTTPException):
-        return False
+        return False, ""
+
+
+def _problems_in(body: bytes) -> str:
+    try:
+        return "; ".join(json.loads(body)["problems"].values())
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return ""

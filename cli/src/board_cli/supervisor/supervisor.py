@@ -27,6 +27,7 @@ from board_cli.deployment.state import State
 from board_cli.drills import drill_lock, journal
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.processes import newer_shape
 from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
@@ -54,6 +55,7 @@ BACKOFF_FIRST_SECONDS = 0.5
 BACKOFF_MAX_SECONDS = 10.0
 HEALTHY_SECONDS = 30.0  # A child that lived this long is restarted with the first back-off.
 TRACEBACK_LINES = 20
+SLOW_START_SECONDS = 30.0  # After this long, the terminal shows why a running child is not ready.
 
 
 class Stopped(Exception):
@@ -107,6 +109,7 @@ class Supervisor:
                 _signal_wakeup() as wakeup,
             ):
                 control.interrupt_by(wakeup)
+                self._show_problems()
                 self.state.phase = "ready"
                 self._save()
                 on_ready()
@@ -249,10 +252,14 @@ class Supervisor:
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
 
     def _wait_ready(self) -> None:
-        """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""
+        """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails.
+
+        A worker that refuses a newer shape is not awaited, because the rebuild that cures it needs the running board.
+        """
         timeout, reminder = StallTimeout(READY_TIMEOUT_SECONDS), Reminder()
         for _ in timeout.attempts(POLL_SECONDS):
-            if not (unready := [child for child in self.children if child.state.status not in ("waiting", "ready")]):
+            awaited = [child for child in self.children if not newer_shape.is_cause(child.problem)]
+            if not (unready := [child for child in awaited if child.state.status not in ("waiting", "ready")]):
                 return
             timeout.note(len(unready))
             if reminder.is_due():
@@ -271,6 +278,7 @@ class Supervisor:
             self._save()
         for child in self._note_ready():
             self.say(f"{child.spec.name} is ready again")
+        self._show_problems()
         if drill_lock.is_suspended(self.layout):
             self.say("a drill is suspended; ending it, so that what it has changed is restored")
             drill_lock.end(self.layout)
@@ -283,6 +291,15 @@ class Supervisor:
             if child.is_frozen():
                 self.say(f"{child.spec.name} is frozen; killing it; the stacks of its threads are in {child.log_path}")
                 child.kill_with_stack_dump()
+
+    def _show_problems(self) -> None:
+        """Say once why a child runs without becoming ready. A newer shape is shown at once, because waiting does not help."""
+        for child in self.children:
+            if child.state.status != "starting" or not child.problem or child.has_shown_problem:
+                continue
+            if newer_shape.is_cause(child.problem) or time.monotonic() - child.started_at > SLOW_START_SECONDS:
+                child.has_shown_problem = True
+                self.say(f"{child.spec.name} is not ready: {newer_shape.with_commands(child.problem, child.spec.name)}")
 
     def _act(self, action: Action, names: list[str]) -> None:
         """Begin to end these children. `_reap` starts them again, unless they are to stay down. Raises CliError to refuse."""

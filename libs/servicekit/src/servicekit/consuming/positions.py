@@ -96,7 +96,10 @@ class NewerShape(Exception):
     """A newer release has built the projection in a newer format (its shape), so this release must not write to it."""
 
     def __init__(self) -> None:
-        super().__init__("the projection was built by a newer release of this service")
+        super().__init__(
+            "the projection was built by a newer release of this service, or on a branch with a higher SHAPE; "
+            "to keep this code, rebuild the projection and restart the worker"
+        )
 
 
 class DependencyDown(Exception):
