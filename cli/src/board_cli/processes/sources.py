@@ -40,7 +40,11 @@ def _dependencies(member: Path) -> list[Path]:
 
 def needs_restart(path: Path) -> bool:
     """Return whether a process must restart to see this file's change. Editors' lock and backup files do not count."""
-    return path.suffix in LOADED_SUFFIXES and not path.name.startswith((".", "#"))
+    return _is_loaded(path.name)
+
+
+def _is_loaded(file_name: str) -> bool:
+    return file_name.endswith(LOADED_SUFFIXES) and not file_name.startswith((".", "#"))
 
 
 def concerns(path: Path, directories: Iterable[Path]) -> bool:
@@ -59,24 +63,31 @@ def is_ready_migration(path: Path) -> bool:
     return False
 
 
-def versions(directories: Iterable[Path]) -> dict[Path, int]:
-    """Return the `change_times` of the files below these directories that processes read only once."""
-    files: list[Path] = []
-    for directory in directories:
-        for parent, subdirectories, names in os.walk(directory):
+def scan(directories: Iterable[Path], files: Iterable[Path] = ()) -> dict[str, os.stat_result]:
+    """Return the status of these files, and of those below these directories that processes read only once.
+
+    The paths are strings, because pathlib is too slow for polling.
+    """
+    paths = [str(path) for path in files]
+    for top in directories:
+        for directory, subdirectories, names in os.walk(top):
             if "__pycache__" in subdirectories:
                 subdirectories.remove("__pycache__")
-            files += [Path(parent, name) for name in names]
-    return change_times(filter(needs_restart, files))
+            paths += [f"{directory}/{name}" for name in names if _is_loaded(name)]
+    statuses = {}
+    for path in paths:
+        with suppress(OSError):  # An editor may be replacing the file right now.
+            statuses[path] = os.stat(path)
+    return statuses
+
+
+def versions(directories: Iterable[Path], files: Iterable[Path] = ()) -> dict[Path, int]:
+    """Return the ctime in nanoseconds of each file of a `scan`. Unlike the mtime, it advances when an older copy is moved in."""
+    return {Path(path): status.st_ctime_ns for path, status in scan(directories, files).items()}
 
 
 def change_times(files: Iterable[Path]) -> dict[Path, int]:
-    """Return each file's ctime in nanoseconds. Unlike the mtime, it also advances when an older copy is moved into place."""
-    times = {}
-    for path in files:
-        with suppress(OSError):  # An editor may be replacing the file right now.
-            times[path] = path.stat().st_ctime_ns
-    return times
+    return versions((), files)
 
 
 def changed_since(directories: Iterable[Path], time_ns: int) -> list[Path]:
