@@ -1,4 +1,4 @@
-"""Django app configuration of the main pages, with the translations, a purge hook and a thread that runs beside the web server."""
+"""Django app configuration of the main pages: the translations, a purge hook, and a thread beside the web server."""
 
 from django.apps import AppConfig
 
