@@ -344,7 +344,8 @@ def _add_editing_commands(add: Callable[..., argparse.ArgumentParser], needs: st
     new.add_argument("name", metavar="NAME", help="in lower case, such as word-count")
     migrations = add("makemigrations", f"Write the migration for a service's changed models.{needs}", data=False)
     migrations.add_argument("name", metavar="NAME", help="which service")
-    migrations.add_argument("words", nargs=argparse.REMAINDER, metavar="...", help="Django's arguments, such as --merge")
+    words = migrations.add_argument("words", nargs=argparse.REMAINDER, metavar="...", help="Django's arguments, such as --merge")
+    words.required = False  # argparse would name it among the missing arguments, although it may be empty.
     add("compose", f"Update the services in docker-compose.yml, the Helm chart and the alert rules.{needs}", data=False)
 
 
