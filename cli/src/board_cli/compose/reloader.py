@@ -18,7 +18,7 @@ from pathlib import Path
 from board_cli.compose.changes import Changes
 from board_cli.deployment import preloaded
 from board_cli.processes import container_parent, fork_server, sources
-from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, Service
+from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, BadManifest, Service, declared
 
 SERVER = "web"
 LONG_RUNNING_COMMANDS = (SERVER, "worker", "jobs")
@@ -133,6 +133,10 @@ def preload_libraries() -> None:
 
 
 def main() -> None:
+    try:
+        declared()
+    except BadManifest as error:
+        sys.exit(f"reload: {error}")
     parser = argparse.ArgumentParser()
     parser.add_argument("--drills", action="store_true", help="run below the parent process through which drills interrupt it")
     parser.add_argument("service", choices=SERVICES)
