@@ -1,12 +1,16 @@
-"""A service is as safe under another server as under `manage.py web`. Each test runs one beside a board, with its environment."""
+"""Django's usual programs work on a service, and it is as safe under them as under `manage.py web`.
 
+Each test runs one beside a board, through `./board run`.
+"""
+
+import re
 import subprocess
-import sys
 from contextlib import contextmanager
 
 import pytest
 import requests
 from board_cli.services import SERVICES
+from repeats import soak_after
 from running_board import ANSWER_TIMEOUT_SECONDS, embedded_board
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
@@ -15,11 +19,14 @@ pytestmark = pytest.mark.timeout(600)  # The first test also starts the board.
 POST = {"board_id": "1", "title": "Hello", "content": "A first post"}
 # With --preload, the application is imported before the workers are forked.
 GUNICORN = "gunicorn --preload --no-control-socket --bind {address}"
-PLAIN_WSGI = f"{GUNICORN} django.core.wsgi:get_wsgi_application()"
+WITH_SETTINGS = "env DJANGO_SETTINGS_MODULE={package}.settings"
+PLAIN_WSGI = f"{WITH_SETTINGS} {GUNICORN} django.core.wsgi:get_wsgi_application()"
+RUNSERVER = "python manage.py runserver --noreload {address}"
 SERVERS = {
     "plain WSGI": PLAIN_WSGI,
-    "plain ASGI": "uvicorn --factory django.core.asgi:get_asgi_application --port {port}",
-    "runserver": "manage.py runserver --noreload {address}",
+    "plain ASGI": f"{WITH_SETTINGS} uvicorn --port {{port}} --factory django.core.asgi:get_asgi_application",
+    "runserver": RUNSERVER,
+    "wsgi.py": f"{GUNICORN} {{package}}.wsgi",
 }
 
 
@@ -30,12 +37,10 @@ def board(tmp_path_factory):
 
 
 @contextmanager
-def serving(board, name, command, **variables):
+def serving(board, name, command):
     """Run a server in the service's directory, and yield its URL once it responds."""
     service, (port,) = SERVICES[name], free_ports(1)
-    words = command.format(address=f"127.0.0.1:{port}", port=port).split()
-    program = [sys.executable, *words] if words[0] == "manage.py" else [sys.executable, "-m", *words]
-    environment = board.layout.service_env(service) | {"DJANGO_SETTINGS_MODULE": f"{service.package}.settings", **variables}
+    words = command.format(address=f"127.0.0.1:{port}", port=port, package=service.package).split()
     url = f"http://127.0.0.1:{port}"
 
     def responds():
@@ -45,7 +50,7 @@ def serving(board, name, command, **variables):
         except requests.ConnectionError:
             return False
 
-    with subprocess.Popen(program, cwd=service.directory, env=environment) as server:
+    with subprocess.Popen(board.command("run", name, *words), env=board.environment) as server:
         try:
             wait_until(responds, command)
             yield url
@@ -73,7 +78,7 @@ def revoked_token(board, name):
     return token
 
 
-@pytest.mark.parametrize("server", SERVERS)
+@pytest.mark.parametrize("server", soak_after(3, ["plain WSGI", "wsgi.py", "runserver", "plain ASGI"]))
 def test_revoked_token_is_refused(board, server):
     number = list(SERVERS).index(server)
     revoked_before = revoked_token(board, f"before{number}")
@@ -108,3 +113,46 @@ def test_web_knows_that_staff_have_chosen_a_club(board):
             assert get(f"{url}/v1/site").json()["is_club"] is True
     finally:
         board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("learner"))
+
+
+@pytest.mark.parametrize("command", ["uvicorn board_web.asgi:application --port {port}", RUNSERVER], ids=["asgi.py", "runserver"])
+def test_web_has_its_pages_static_files_and_gateway(board, command):
+    with serving(board, "web", command) as url:
+        page = get(url)
+        assert page.status_code == 200
+        assert get(url + re.search(r'href="(/static/[^"]+\.css)"', page.text)[1]).status_code == 200
+        assert post_with(board.staff_token(), url).status_code == 201
+
+
+def test_celery_runs_a_services_task(board, tmp_path):
+    board.must("stop", "popular-jobs")
+    log = tmp_path / "celery.log"
+    worker_command = board.command("run", "popular", "celery", "-A", "popular", "worker", "--loglevel", "info")
+    with log.open("w") as output, subprocess.Popen(worker_command, env=board.environment, stdout=output, stderr=output) as worker:
+        try:
+            wait_until(lambda: " ready." in log.read_text(), "Celery's worker")
+            task_id = board.must("run", "popular", "celery", "-A", "popular", "call", "popular.tasks.prune").strip()
+            wait_until(lambda: f"popular.tasks.prune[{task_id}] succeeded" in log.read_text(), "the task")
+        finally:
+            worker.terminate()
+    assert worker.returncode == 0, log.read_text()
+
+
+def test_a_services_tests_leave_the_running_board_alone(board, tmp_path):
+    (tmp_path / "test_environment.py").write_text(
+        f"import os\n\ndef test_it():\n    assert not any({str(board.layout.data)!r} in value for value in os.environ.values())\n"
+    )
+    arguments = (
+        "-q",
+        "--rootdir=../..",
+        "-c",
+        "../../pyproject.toml",
+        "tests/test_consumers.py",
+        tmp_path / "test_environment.py",
+    )
+    assert re.search(r"\b[2-9] passed", board.must("run", "popular", "pytest", *map(str, arguments)))
+
+
+def test_a_missing_program_is_named(board):
+    done = board.run("run", "article", "no-such-server")
+    assert (done.returncode, "there is no program no-such-server" in done.stderr) == (1, True)

@@ -45,6 +45,12 @@ def prepare(settings_module: str) -> None:
     """Set up Django for a suite. The database URL is a dummy until a test uses the `database` fixture."""
     import django
 
+    if os.environ.get("BOARD_RUN"):  # `./board run SERVICE pytest` has passed the addresses and files of a running board.
+        from isolation import isolated_environment
+
+        isolated = isolated_environment()
+        os.environ.clear()
+        os.environ.update(isolated)
     os.environ |= {
         "DJANGO_SETTINGS_MODULE": settings_module,
         "DATABASE_URL": "sqlite:////nonexistent/database",

@@ -52,7 +52,7 @@ COMMAND_GROUPS = {
     "Kafka": ("brokers", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
     "development": (
-        *("dev", "manage", "test", "check", "simulate", "bench", "docs", "pictures", "page", "release"),
+        *("dev", "manage", "run", "test", "check", "simulate", "bench", "docs", "pictures", "page", "release"),
         *EDITING_COMMANDS,
     ),
 }
@@ -221,6 +221,9 @@ def _add_process_commands(add: Callable[[str, str], argparse.ArgumentParser]) ->
     manage = add("manage", "Run a service's manage.py with the board's settings: shell, dbshell, showmigrations and so on.")
     manage.add_argument("service", metavar="SERVICE", help="such as article")
     manage.add_argument("words", nargs=argparse.REMAINDER, action=_DjangoArguments, metavar="...", help="Django's arguments")
+    run = add("run", "Run a command in a service's directory with the running board's settings: gunicorn, celery and so on.")
+    run.add_argument("service", metavar="SERVICE", help="such as article")
+    run.add_argument("words", nargs=argparse.REMAINDER, action=_DjangoArguments, metavar="...", help="default: your shell")
 
 
 class _DjangoArguments(argparse.Action):

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 import uvicorn
-from board_web.asgi import Receive, Scope, Send, refuse
+from board_web.asgi_helpers import Receive, Scope, Send, refuse
 from board_web.gateway import forwarding, routes, upstream
 from servicekit.telemetry import middleware as telemetry
 from waiting import wait_until

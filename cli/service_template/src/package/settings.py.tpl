@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "$package"
+WSGI_APPLICATION = "$package.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", SERVICE]
 DATABASES = {"default": environment.database()}
 

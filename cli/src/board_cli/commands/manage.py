@@ -20,12 +20,13 @@ NOWHERE = f"{HOST}:1"  # No board can have this port.
 
 def run(arguments: argparse.Namespace) -> int:
     service = foreground.service_named(arguments.service)
-    env = foreground.interactive(_environment(arguments.data, service))
+    env = foreground.interactive(environment_of(arguments.data, service))
     # The working directory stays, because the arguments may name files.
     os.execve(sys.executable, [sys.executable, str(service.directory / "manage.py"), *arguments.words], env)
 
 
-def _environment(data: Path, service: Service) -> dict[str, str]:
+def environment_of(data: Path, service: Service) -> dict[str, str]:
+    """Return the variables of the service's processes. Raises CliError if `data` holds no board."""
     layout = deployment().layout(data)
     if not deployment().has_supervisor:
         return layout.service_env(service)

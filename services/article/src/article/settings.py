@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "article"
+WSGI_APPLICATION = "article.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "board_rules.decisions", "board_rules.posting", "article"]
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 DATABASES = {"default": environment.database()}

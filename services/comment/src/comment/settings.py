@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "comment"
+WSGI_APPLICATION = "comment.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "board_rules.decisions", "board_rules.posting", "comment"]
 DATABASES = {"default": environment.database()}
 # Topics are created at deployment. One that the broker created with its defaults would have too few partitions, and lose events.

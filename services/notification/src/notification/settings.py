@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "notification"
+WSGI_APPLICATION = "notification.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
 DATABASES = {"default": environment.database()}
 INBOX_GROUP = GROUP = "notification"  # The Kafka consumer group. The inbox is a consumer with its offsets in the database.

@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "popular"
+WSGI_APPLICATION = "popular.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "popular"]
 GROUP = "popular"  # The Kafka consumer group. Its handlers are in consumers.py.
 JOBS = {  # The periodic tasks, each with its interval in seconds.

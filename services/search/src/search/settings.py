@@ -4,6 +4,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "search"
+WSGI_APPLICATION = "search.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "search"]
 DATABASES = {"default": environment.database()}
 if "init_command" in DATABASES["default"]["OPTIONS"]:  # Only SQLite has this option.

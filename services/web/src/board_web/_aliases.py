@@ -6,6 +6,16 @@ Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.template
 """
 
 ALIASES = {
+    "board_web.asgi:Application": "board_web.asgi_helpers:Application",
+    "board_web.asgi:Message": "board_web.asgi_helpers:Message",
+    "board_web.asgi:Receive": "board_web.asgi_helpers:Receive",
+    "board_web.asgi:Scope": "board_web.asgi_helpers:Scope",
+    "board_web.asgi:Send": "board_web.asgi_helpers:Send",
+    "board_web.asgi:refuse": "board_web.asgi_helpers:refuse",
+    "board_web.server.process:HASHED_NAME": "board_web.server.layers:HASHED_NAME",
+    "board_web.server.process:PAGE_THREADS": "board_web.server.layers:PAGE_THREADS",
+    "board_web.server.process:PAGE_VIEWERS_MAX": "board_web.server.layers:PAGE_VIEWERS_MAX",
+    "board_web.server.process:VIEWERS_MAX": "board_web.server.layers:VIEWERS_MAX",
     "board_web.server.process:LOADERS": "board_web.server.startup:LOADERS",
     "board_web.mail.reset_mail:PERMANENT": "board_web.mail.mailer:PERMANENT",
     "board_web.console.contents:Json": "board_web.clients.board:Json",

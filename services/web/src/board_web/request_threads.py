@@ -20,7 +20,7 @@ from servicekit.rest import problems
 from servicekit.rest.server import WEB_BODY_BOUNDS
 from servicekit.telemetry.middleware import count_request
 
-from board_web.asgi import Message, Receive, Scope, Send, refuse
+from board_web.asgi_helpers import Message, Receive, Scope, Send, refuse
 from board_web.elastic_threads import ElasticThreads
 
 T = TypeVar("T")

@@ -26,6 +26,7 @@ from board_web.mail import smtp
 from board_web.uploads import locations
 
 SERVICE = "board_web"
+ASGI_APPLICATION = "board_web.asgi.application"
 ROOT_URLCONF = "board_web.root_urls"
 SERVER_HOOKS = [
     "board_web.accounts.keys.require",

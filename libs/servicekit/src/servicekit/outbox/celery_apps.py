@@ -29,6 +29,11 @@ def is_real(app: Celery) -> bool:
     return bool(app.main != "default" or app.set_as_current)
 
 
+def is_projects_own(app: Celery) -> bool:
+    """Return whether the relay can import this app, and it is not the one that `servicekit.tasks.jobs` builds for a service."""
+    return not getattr(app, "is_built_by_servicekit", False) and path_of(app) is not None
+
+
 @cache
 def _in_packages(settings_module: str) -> Celery | None:
     """Search the packages that contain the settings module for a Celery app, from the innermost outwards."""

@@ -99,8 +99,7 @@ def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
         app = task.app if celery_apps.is_real(task.app) else app
     else:
         raise TypeError(f"enqueue() takes a Celery task, its signature or its name, found {task!r}")
-    # `path_of` returns an app's `module:variable`, or None for the app that `servicekit.tasks.jobs` builds, which has none.
-    if is_service and (registered is None or app is None or celery_apps.path_of(app) is None):  # It has no app to import.
+    if is_service and (registered is None or app is None or not celery_apps.is_projects_own(app)):
         return name, None, registered
     if app is None:
         raise ImproperlyConfigured(celery_apps.NO_APP)

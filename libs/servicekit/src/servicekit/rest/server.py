@@ -9,14 +9,15 @@ from types import FrameType
 from typing import Any
 
 from django.conf import settings
-from django.core.wsgi import get_wsgi_application
+from django.utils.module_loading import import_string
 from waitress import wasyncore
 from waitress.channel import HTTPChannel
 from waitress.server import BaseWSGIServer, create_server
 from waitress.task import WSGITask
 
-from servicekit.rest import headers, problems
+from servicekit.rest import problems, startup
 from servicekit.rest.cors import CorsMiddleware
+from servicekit.rest.wsgi import get_wsgi_application
 from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
@@ -74,7 +75,9 @@ class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annota
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
     debug_mode.check_server(host)
-    application = headers.bounded(get_wsgi_application())  # rejects overlong headers with 431
+    # A service without a `wsgi.py` gets the same application that one would have.
+    application = import_string(settings.WSGI_APPLICATION) if settings.WSGI_APPLICATION else get_wsgi_application()
+    startup.start()  # Loads the revoked tokens, and calls the SERVER_HOOKS.
     sockets: dict[int, Any] = {}
     with bound(host, port):
         create_server(

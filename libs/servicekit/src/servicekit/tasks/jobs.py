@@ -15,6 +15,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 from functools import cache
+from importlib import import_module
+from importlib.util import find_spec
 from typing import Any
 
 import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
@@ -71,7 +73,9 @@ def make_app() -> Celery:
     """Create the service's Celery application. Call `fit_to_cluster` before it connects."""
     # Skip Django's system checks, which would import all URLs and views.
     os.environ["CELERY_SKIP_CHECKS"] = "true"
-    app = Celery(settings.SERVICE, include=[f"{settings.SERVICE}.tasks"])
+    tasks_module = f"{settings.SERVICE}.tasks"
+    app = Celery(settings.SERVICE, include=[tasks_module] if find_spec(tasks_module) else [])
+    app.is_built_by_servicekit = True  # The outbox tells it from a project's own app by this.
     app.conf.update(
         broker_url=queues.url(),
         broker_transport_options=queues.options(),
@@ -83,12 +87,27 @@ def make_app() -> Celery:
         # Tasks store their results in the database. Remote control would cost every idle worker another connection.
         task_ignore_result=True,
         worker_enable_remote_control=False,
+        worker_pool="solo",  # One task at a time in the worker's own process, because Kafka's clients do not survive a fork.
         worker_prefetch_multiplier=1,
         worker_hijack_root_logger=False,
         worker_redirect_stdouts=False,
+        beat_scheduler=f"{__name__}:_Scheduler",  # The default scheduler would keep a file in the working directory.
         beat_schedule={name: _entry(name, seconds) for name, seconds in settings.JOBS.items()},
     )
     app.set_default()
+    return app
+
+
+@cache
+def get_celery_application() -> Celery:
+    """Return the process's Celery application, for a service's `celery.py`. Its worker and its beat first wait for a broker."""
+    app = make_app()
+
+    def connect(**_: Any) -> None:
+        wait_for_cluster(threading.Event())
+
+    for start in (signals.celeryd_init, signals.beat_init):
+        start.connect(connect, weak=False)
     return app
 
 
@@ -172,7 +191,10 @@ def _configured_app() -> Celery:
 
 @cache
 def _create_app_once() -> Celery:
-    app = make_app()
+    if find_spec(f"{settings.SERVICE}.celery"):
+        import_module(f"{settings.SERVICE}.celery")  # It may change the app's configuration.
+    app = get_celery_application()
+    app.set_current()  # `shared_task` registers with the current app.
     fit_to_cluster(app)
     return app
 
@@ -257,8 +279,7 @@ class JobWorker:
         signals.setup_logging.connect(_keep_logging)
         signals.worker_ready.connect(self._ready)
         signals.worker_shutting_down.connect(_end_now)
-        # The pool "solo" runs one job at a time in this process, because Kafka's clients do not survive a fork.
-        worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
+        worker = self._app.Worker(quiet=True, loglevel=None, **ALONE)
         worker.start()
         health.stop()
         return int(worker.exitcode or 0)
@@ -305,7 +326,6 @@ class JobWorker:
 
     def start_beat(self) -> None:
         """Start beat in a thread. The process that `celery worker --beat` starts could outlive a killed worker."""
-        # Beat's default scheduler would keep a file in the working directory.
         beat = EmbeddedService(self._app, thread=True, scheduler_cls=_Scheduler)
         beat.start()
         self._beat = beat

@@ -14,7 +14,7 @@ from servicekit import correlation
 from servicekit.telemetry import middleware as telemetry
 from servicekit.telemetry import tracing
 
-from board_web.asgi import Application, Receive, Scope, Send
+from board_web.asgi_helpers import Application, Receive, Scope, Send
 from board_web.gateway import headers, refusals, routes, upstream
 from board_web.gateway.routes import Service
 from board_web.gateway.upstream import BadGateway, Busy, Request, Response, Upstream

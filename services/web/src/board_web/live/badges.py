@@ -16,7 +16,7 @@ from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
 from servicekit.runtime.valkey_async import client_for
 
-from board_web.asgi import Scope
+from board_web.asgi_helpers import Scope
 
 # The benchmarks import this module without Django's settings, which models need.
 if TYPE_CHECKING:

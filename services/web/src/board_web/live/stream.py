@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from http import HTTPStatus
 from urllib.parse import parse_qs
 
-from board_web.asgi import Application, Receive, Scope, Send, refuse
+from board_web.asgi_helpers import Application, Receive, Scope, Send, refuse
 from board_web.live.badges import NotKnown, member_of
 from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.filtering import NotAdmitted, SharedFilter, StreamFilter

@@ -25,7 +25,7 @@ from rest_framework.request import Request
 from servicekit.rest.identity import TokenAuthentication
 
 from board_web import picture_sizes
-from board_web.asgi import Message, Receive, Scope, Send, refuse
+from board_web.asgi_helpers import Message, Receive, Scope, Send, refuse
 from board_web.pictures.refusals import NotTaken
 from board_web.pictures.slots import RETRY_SECONDS, FairQueue, Slots
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of

@@ -8,7 +8,7 @@ from http import HTTPStatus
 
 from servicekit.rest import cors
 
-from board_web.asgi import Application, Message, Receive, Scope, Send
+from board_web.asgi_helpers import Application, Message, Receive, Scope, Send
 from board_web.site import mode
 
 

@@ -2,7 +2,7 @@
 
 from http import HTTPStatus
 
-from board_web.asgi import Application, Receive, Scope, Send, refuse
+from board_web.asgi_helpers import Application, Receive, Scope, Send, refuse
 from board_web.pages.proxy_problems import PROXY_HEADERS
 
 REFUSAL = "This board shows debug pages, so it refuses requests through a proxy or tunnel. Start it without reloading."

@@ -1,4 +1,4 @@
-"""`manage.py web --host HOST --port PORT`: start the background threads, and serve the pages until the process is stopped."""
+"""`manage.py web --host HOST --port PORT`: serve the application of `board_web.asgi` until the process is stopped."""
 
 from typing import Any
 
@@ -8,7 +8,6 @@ from servicekit.runtime.processes import CannotListen, port_number
 from servicekit.telemetry.process import observed
 
 from board_web.server.process import serve
-from board_web.visits.recording import visits
 
 
 class Command(BaseCommand):
@@ -20,11 +19,9 @@ class Command(BaseCommand):
         parser.add_argument("--port", type=port_number, required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        use_pools()  # Database connection pools.
+        use_pools()  # The metrics' thread uses the database too, and starts before the application is loaded.
         try:
             with observed("server"):  # Metrics and tracing.
                 serve(options["host"], options["port"])
         except CannotListen as error:
             raise CommandError(str(error)) from error
-        finally:
-            visits.write()  # Flushes the visits that are still buffered.

@@ -1,0 +1,30 @@
+"""Builds a service's WSGI application, for its `wsgi.py`."""
+
+from typing import TYPE_CHECKING
+
+from django.core import wsgi
+from django.core.exceptions import ImproperlyConfigured
+
+from servicekit.db.pooled import use_pools
+from servicekit.runtime import kafka_config, valkey_requirements
+from servicekit.runtime.project import valkey_url
+
+if TYPE_CHECKING:
+    from servicekit.rest.headers import Application
+
+
+def get_wsgi_application() -> "Application":
+    """Return Django's application, with pooled database connections and a limit on the length of request headers.
+
+    A wrong setting stops the server now, and not at some request: this raises ImproperlyConfigured or SystemExit. It starts no
+    thread, so the server may fork afterwards. `startup` starts them before each process's first request.
+    """
+    application = wsgi.get_wsgi_application()
+    from servicekit.rest import headers, identity  # noqa: PLC0415 - the REST framework needs Django to be set up first
+
+    use_pools()
+    identity.public_key()
+    kafka_config.client_file()
+    if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
+        raise ImproperlyConfigured("\n".join(faults))
+    return headers.bounded(application)

@@ -1,0 +1,8 @@
+"""The WSGI application, which `manage.py web`, `manage.py runserver` and `gunicorn read_view.wsgi` all serve."""
+
+import os
+
+from servicekit.rest.wsgi import get_wsgi_application
+
+os.environ.setdefault("DJANGO_SETTINGS_MODULE", "read_view.settings")
+application = get_wsgi_application()

@@ -1,0 +1,11 @@
+"""The Celery application, for `celery -A search` and for our own `manage.py worker`. Its broker is the Kafka cluster.
+
+This service has no tasks yet. services/README.md says how to add one.
+"""
+
+import os
+
+from servicekit.tasks.jobs import get_celery_application
+
+os.environ.setdefault("DJANGO_SETTINGS_MODULE", "search.settings")
+app = get_celery_application()

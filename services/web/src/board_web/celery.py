@@ -1,0 +1,11 @@
+"""The Celery application, for `celery -A board_web` and for our own `manage.py worker`. Its broker is the Kafka cluster.
+
+The tasks are in `tasks.py`.
+"""
+
+import os
+
+from servicekit.tasks.jobs import get_celery_application
+
+os.environ.setdefault("DJANGO_SETTINGS_MODULE", "board_web.settings")
+app = get_celery_application()

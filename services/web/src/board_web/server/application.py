@@ -1,0 +1,80 @@
+"""Starts and stops web's `layers` under any ASGI server, with or without the lifespan protocol.
+
+Importing this module sets up nothing, so a server may fork afterwards.
+"""
+
+import asyncio
+import atexit
+import threading
+from typing import TYPE_CHECKING
+
+import django
+from django.apps import apps
+
+from board_web.asgi_helpers import Receive, Scope, Send
+
+if TYPE_CHECKING:
+    from board_web.server.layers import Layers
+
+
+class WebApplication:
+    """The ASGI application. It starts when the server tells it to, or else at its first request."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._layers: Layers | None = None
+        self._tasks: list[asyncio.Task[None]] = []
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "lifespan":
+            await self._follow_lifespan(receive, send)
+        else:
+            layers = await self.start()
+            await layers.application(scope, receive, send)
+
+    def prepare(self) -> "Layers":
+        """Set up Django and build the layers, once. This blocks, so it must not run in the event loop."""
+        with self._lock:
+            if self._layers is None:
+                if not apps.ready:
+                    django.setup(set_prefix=False)
+                from board_web.server.layers import Layers  # noqa: PLC0415 - it imports models
+
+                atexit.register(self.close)
+                self._layers = Layers()
+            return self._layers
+
+    async def start(self) -> "Layers":
+        """Return the layers, with the tasks of their live updates running."""
+        layers = self._layers or await asyncio.to_thread(self.prepare)
+        if not self._tasks:
+            self._tasks = [asyncio.create_task(follower.run()) for follower in layers.followers]
+        return layers
+
+    def end_streams(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        for follower in self._layers.followers if self._layers is not None else ():
+            follower.end()
+
+    def close(self) -> None:
+        """Finish what the process would lose or leave behind at its exit."""
+        from board_web.server.layers import clean_up  # noqa: PLC0415 - it imports models
+
+        clean_up()
+
+    async def _follow_lifespan(self, receive: Receive, send: Send) -> None:
+        await receive()  # The server sends lifespan.startup, and later lifespan.shutdown.
+        try:
+            await self.start()
+        except (Exception, SystemExit) as error:  # noqa: BLE001 - a server would take it for a lack of this protocol
+            await send({"type": "lifespan.startup.failed", "message": repr(error)})
+            return
+        await send({"type": "lifespan.startup.complete"})
+        await receive()
+        self.end_streams()
+        await asyncio.to_thread(self.close)
+        await send({"type": "lifespan.shutdown.complete"})
+
+
+web = WebApplication()

@@ -1,0 +1,61 @@
+"""Assembles web's layers around Django: static files, live updates, the API gateway, uploads, and the views in threads.
+
+They are ASGI because open event streams (`board_web.live`) must not hold a thread each. The views themselves are synchronous.
+"""
+
+import shutil
+
+from django.conf import settings
+from django.core.management import call_command
+from django.core.wsgi import get_wsgi_application
+from servestatic import ServeStaticASGI
+from servicekit.db.pooled import use_pools
+from servicekit.rest import headers, startup
+
+from board_web.asgi_helpers import Application
+from board_web.gateway.forwarding import Gateway
+from board_web.live.feed import Feed
+from board_web.live.pages import Pages
+from board_web.live.presence import Presence
+from board_web.live.stream import Streams
+from board_web.pictures.receiving import Uploads
+from board_web.request_threads import RequestThreads
+from board_web.server.cors import CrossOrigin
+from board_web.server.debug_guard import RefuseProxies
+from board_web.visits.recording import visits
+
+# This many connections may be streams of post updates, and this many streams of the Kafka console's live pages.
+VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
+# Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
+PAGE_THREADS = 8
+HASHED_NAME = r"\.[0-9a-f]{12}\."  # Matches static files with a content hash in their name, which browsers may cache forever.
+
+
+class Layers:
+    """`application` is the outermost layer. `followers` feed the live updates, and each must run in a task of the event loop."""
+
+    def __init__(self) -> None:
+        """Collect the static files and call the SERVER_HOOKS. This blocks, and exits the process if a setting is wrong."""
+        use_pools()
+        if not settings.DEBUG:  # In debug mode, `pages.source_files` serves them.
+            # DRF's static files are for its browsable API, which is turned off.
+            call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
+        views = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
+        startup.start()
+        pages = Pages(RequestThreads(views, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
+        feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
+        self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
+        # Each layer passes on what is not its own.
+        inner = CrossOrigin(Streams(Gateway(Uploads(RequestThreads(views))), feed, pages))
+        self.application: Application = ServeStaticASGI(
+            RefuseProxies(inner) if settings.DEBUG else inner,
+            root=None if settings.DEBUG else settings.STATIC_ROOT,
+            prefix=settings.STATIC_URL,
+            immutable_file_test=HASHED_NAME,
+        )
+
+
+def clean_up() -> None:
+    """Store the visits that are still buffered, and delete the collected static files."""
+    visits.write()
+    shutil.rmtree(settings.STATIC_ROOT, ignore_errors=True)
