@@ -1,10 +1,13 @@
-"""Tests that a service's HTTP server shuts down gracefully, and sheds load when requests wait too long in its queue.
+"""Tests that a service's HTTP server shuts down gracefully, sheds load when requests wait too long, and sends no stray body.
 
 `assert_drains` sends SIGTERM, and checks that the server still answers on a keep-alive connection, asks the client to close it,
 and exits.
 """
 
+import re
+import socket
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 import requests
@@ -13,6 +16,27 @@ from service_suite import ServiceProcess
 
 pytestmark = pytest.mark.full
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
+# A service without the middleware that sets Content-Length, with each kind of response that waitress sends in its own way.
+RESPONSES_SERVICE = """
+import itertools, os, sys
+sys.path.insert(0, os.environ["SAMPLE_PATH"])
+from django import http, urls
+from sample_service import settings
+from servicekit.runtime.command_line import main
+
+def broken(request):
+    return http.HttpResponse(headers={"Keep-Alive": "a header that WSGI forbids"})
+
+urlpatterns = [
+    urls.path("livez", lambda request: http.HttpResponse(b"alive", headers={"Content-Length": 5})),
+    urls.path("file", lambda request: http.FileResponse(open(__file__, "rb"))),
+    urls.path("endless", lambda request: http.StreamingHttpResponse(itertools.repeat(b"more"))),
+    urls.path("status/<int:status>", lambda request, status: http.HttpResponse(b"body", status=status)),
+    urls.path("broken", broken),
+]
+settings.ROOT_URLCONF, settings.MIDDLEWARE = "__main__", []
+main("sample_service.settings")
+"""
 
 
 def test_open_connections_are_served_after_sigterm(tmp_path: Path) -> None:
@@ -30,3 +54,25 @@ def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
     with ServiceProcess(manage, "web", tmp_path / "log") as web:
         answer = requests.post(f"{web.url}/v1/things", timeout=30)
     assert (answer.status_code, answer.headers["Retry-After"], answer.json()["code"]) == (503, "1", "unavailable")
+
+
+def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:
+    (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE)
+    expected = {
+        "HEAD /livez HTTP/1.1": ("200", ["5"]),
+        "HEAD /livez HTTP/1.0": ("200", ["5"]),
+        "HEAD /file HTTP/1.1": ("200", [str(len(RESPONSES_SERVICE))]),
+        "HEAD /endless HTTP/1.1": ("200", []),
+        "GET /status/204 HTTP/1.1": ("204", []),
+        "GET /status/304 HTTP/1.1": ("304", []),
+        # These responses come from the server, and not from Django.
+        "HEAD /broken HTTP/1.1": ("500", ANY),
+        "HEAD /livez HTTP/1.1\r\nContent-Length: 1000000000": ("413", ANY),
+        f"HEAD /livez HTTP/1.1\r\nAccept: {'x' * 2000}": ("431", ANY),
+    }
+    with ServiceProcess(manage, "web", tmp_path / "log", SAMPLE_PATH=str(MANAGE.parents[1])) as web:
+        for start, (status, lengths) in expected.items():
+            with socket.create_connection(("127.0.0.1", web.port), timeout=30) as connection:
+                connection.sendall(f"{start}\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
+                head, _, body = connection.makefile("rb").read(10_000).decode().partition("\r\n\r\n")
+            assert (head.split()[1], re.findall(r"Content-Length: (\d+)", head), body) == (status, lengths, ""), start

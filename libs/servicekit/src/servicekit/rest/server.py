@@ -5,6 +5,7 @@ import json
 import logging
 import signal
 import time
+from collections.abc import Iterable
 from types import FrameType
 from typing import Any
 
@@ -13,7 +14,7 @@ from django.utils.module_loading import import_string
 from waitress import wasyncore
 from waitress.channel import HTTPChannel
 from waitress.server import BaseWSGIServer, create_server
-from waitress.task import WSGITask
+from waitress.task import ErrorTask, WSGITask
 
 from servicekit.rest import problems, startup
 from servicekit.rest.cors import CorsMiddleware
@@ -65,11 +66,43 @@ class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
             # Waitress then answers with the same header, and closes the connection after the response.
             self.request.headers["CONNECTION"] = "close"
         header: bytes = super().build_response_header()
+        if self.request.command == "HEAD":
+            self.chunked_response = False  # The empty chunk that ends a body of unknown length is a part of that body.
         return header
+
+
+class _ErrorTask(ErrorTask):  # type: ignore[misc] # waitress has no type annotations
+    """Sends one of waitress's own errors, such as for an oversized request. For HEAD it leaves out the body."""
+
+    channel: Any
+
+    def write(self, data: bytes) -> None:
+        # After an exception, `self.request` is a new and empty one. A request whose head is malformed has no method.
+        method = getattr(self.channel.requests[0], "command", None)
+        super().write(b"" if method == "HEAD" else data)
 
 
 class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annotations
     task_class = _Task
+    error_task_class = _ErrorTask
+
+
+def _without_body_for_head(application: headers.Application) -> headers.Application:
+    """Wrap a WSGI application so that HEAD gets the headers of GET and no body (RFC 9110, 9.3.2).
+
+    Django and waitress each leave that to the other. A client would read the body as the start of its next response.
+    """
+
+    def respond(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+        is_head = environ["REQUEST_METHOD"] == "HEAD"
+        body = application(environ, start_response)
+        if not is_head:
+            return body
+        if hasattr(body, "close"):
+            body.close()  # Closing lets Django release the request's resources, such as its database connection.
+        return []
+
+    return respond
 
 
 def serve_web(host: str, port: int) -> None:
@@ -81,7 +114,7 @@ def serve_web(host: str, port: int) -> None:
     sockets: dict[int, Any] = {}
     with bound(host, port):
         create_server(
-            application,
+            _without_body_for_head(application),
             map=sockets,
             host=host,
             port=port,
