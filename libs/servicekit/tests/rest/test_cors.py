@@ -5,6 +5,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from django.core.exceptions import BadRequest, SuspiciousOperation
 from django.test import Client
 from servicekit.rest import cors, headers
 from servicekit.rest.problems import Unavailable
@@ -57,6 +58,18 @@ def test_errors_are_readable_and_cookies_are_not_allowed(path: str, status: int)
 def test_a_debug_page_is_not_readable(settings: Any) -> None:
     settings.DEBUG = True
     assert ALLOWED not in Client().get("/v1/nothing", headers={"Origin": NAMED, "Accept": "text/html"})
+
+
+@pytest.mark.parametrize("accept", ["text/html", "application/json", "text/plain", "image/png"])
+@pytest.mark.parametrize("error", [RuntimeError, BadRequest, SuspiciousOperation])
+def test_a_traceback_is_not_readable_in_any_format(
+    settings: Any, monkeypatch: pytest.MonkeyPatch, accept: str, error: Any
+) -> None:
+    settings.DEBUG = True
+    monkeypatch.setattr("sample_service.api.MeView.dispatch", Mock(side_effect=error))  # Outside the REST framework's handler.
+    response = Client(raise_request_exception=False).get("/v1/me", headers={"Origin": NAMED, "Accept": accept})
+    assert b"ALLOWED_HOSTS" in response.content
+    assert ALLOWED not in response
 
 
 def test_a_refusal_in_front_of_django_is_readable() -> None:

@@ -48,6 +48,13 @@ def test_a_debug_page_is_not_readable() -> None:
     assert ask("GET", "/v1/articles", "text/html") == (503, None)
 
 
+def test_an_error_in_plain_text_is_readable_unless_it_may_be_a_debug_page(settings: Any) -> None:
+    assert ask("GET", "/v1/articles", "text/plain; charset=utf-8") == (503, ORIGIN)
+    settings.DEBUG = True
+    assert ask("GET", "/v1/articles", "text/plain; charset=utf-8") == (503, None)
+    assert ask("GET", "/v1/articles") == (503, ORIGIN)
+
+
 def test_a_club_allows_no_loopback_origin() -> None:
     current.site = Site(mode="club")
     assert ask("GET", "/v1/articles") == (503, None)

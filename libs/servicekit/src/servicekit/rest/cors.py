@@ -78,8 +78,12 @@ class CorsMiddleware(middleware.CorsMiddleware):
 
 
 def is_error_page(status: int, content_type: str) -> bool:
-    """Return whether a response is an error in HTML. That may be Django's debug page, which no other origin may read."""
-    return status >= HTTPStatus.BAD_REQUEST and content_type.startswith("text/html")
+    """Return whether a response may be Django's debug page, which no other origin may read.
+
+    That is any error in HTML. In debug mode it is also one in plain text, which Django sends to clients that do not accept HTML.
+    """
+    page_types = ("text/html", "text/plain") if settings.DEBUG else ("text/html",)
+    return status >= HTTPStatus.BAD_REQUEST and content_type.startswith(page_types)
 
 
 class _StoredMode:
