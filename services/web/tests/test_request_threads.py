@@ -71,7 +71,8 @@ def test_header_cannot_impersonate_another_in_the_environ(name: bytes) -> None:
 
 def test_response_is_sent_in_one_message_and_closed() -> None:
     _, sent, answer = request([])
-    assert (sent[0]["status"], sent[0]["headers"]) == (201, [(b"Set-Cookie", b"a=1"), (b"Set-Cookie", b"b=2")])
+    headers = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2"), (b"content-length", b"4")]
+    assert (sent[0]["status"], sent[0]["headers"]) == (201, headers)
     assert sent[1] == {"type": "http.response.body", "body": b"done"} and answer.is_closed
 
 

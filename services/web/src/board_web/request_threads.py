@@ -20,7 +20,7 @@ from servicekit.rest import problems
 from servicekit.rest.server import WEB_BODY_BOUNDS
 from servicekit.telemetry.middleware import count_request
 
-from board_web.asgi_helpers import Message, Receive, Scope, Send, refuse
+from board_web.asgi_helpers import WITHOUT_BODY, Message, Receive, Scope, Send, refuse, response_start
 from board_web.elastic_threads import ElasticThreads
 
 T = TypeVar("T")
@@ -32,7 +32,7 @@ OVERLOADED = "요청이 너무 많습니다. 잠시 후 새로 고쳐 주세요.
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
 Response = tuple[int, Headers, bytes]
-# A WSGI callable takes the environment and `start_response`. Its result is iterable, and has to be closed.
+# A WSGI callable takes the environment and `start_response`. Its result is iterable, and has to be closed if it can be.
 WsgiApplication = Callable[[Environ, Any], Any]
 
 
@@ -60,11 +60,11 @@ class RequestThreads:
     async def respond(self, environ: Environ, send: Send) -> None:
         """Run a request whose body has been read, and send its response."""
         status, headers, content = await self.in_thread(self._begin_before, time.monotonic() + QUEUE_SECONDS, environ)
-        encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
-        await send({"type": "http.response.start", "status": status, "headers": encoded})
         if isinstance(content, bytes):
-            await send({"type": "http.response.body", "body": content})
+            await send(response_start(status, headers, len(content)))
+            await send({"type": "http.response.body", "body": b"" if status in WITHOUT_BODY else content})
         else:
+            await send(response_start(status, headers, None))
             await self._send_pieces(content, send)
 
     async def render(self, environ: Environ) -> Response:
@@ -113,7 +113,8 @@ def _whole(response: Any) -> bytes:
     try:
         return b"".join(response)
     finally:
-        response.close()  # Closing lets Django release the request's resources, such as its database connection.
+        if hasattr(response, "close"):  # A refusal in front of Django is a plain list.
+            response.close()  # Closing lets Django release the request's resources, such as its database connection.
 
 
 async def _refuse_large(scope: Scope, send: Send) -> None:

@@ -1,23 +1,35 @@
 """Tests of the web server's protection against slow or oversized requests and overload, using raw sockets.
 
 The server is uvicorn with two parts of the project: `BoundedHeadProtocol` limits the time and size of a request's head (request
-line and headers), and `RequestThreads` reads the body and runs a WSGI application in a thread.
+line and headers), and `RequestThreads` reads the body and runs a WSGI application in a thread. The protocol also ignores offers
+to upgrade.
 """
 
 import asyncio
+import http.client
+import re
 import socket
 import threading
 from collections.abc import Iterator
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import uvicorn
 from board_web import request_threads
 from board_web.server import protocol
+from uvicorn.server import ServerState
 from waiting import wait_until
 
 GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n"  # An unfinished head: the blank line is missing.
 POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n"
+
+OFFERS = {
+    "h2c": b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAEAAEAAAAIAAAAB\r\n",
+    "websocket": b"connection: upgrade\r\nUPGRADE: websocket\r\n",
+    "others": b"Upgrade: TLS/1.0\r\nUpgrade: other\r\nConnection: keep-alive\r\nConnection: Upgrade\r\nX-Empty:\r\n",
+}
+CLOSE = b"Connection: close\r\n"
 
 
 class Answer(list[bytes]):
@@ -28,9 +40,9 @@ class Answer(list[bytes]):
 
 
 def application(environ: dict[str, Any], start_response: Any) -> Answer:
-    """A WSGI application that answers "ok" followed by the request's body."""
+    """A WSGI application that answers "ok" followed by the request's body, with the status in the query, or 200."""
     body = environ["wsgi.input"].read()
-    start_response("200 OK", [("Content-Length", str(len(body) + 2))])
+    start_response(f"{environ['QUERY_STRING'] or 200} OK", [("Content-Length", str(len(body) + 2))])
     return Answer([b"ok", body])
 
 
@@ -121,3 +133,95 @@ def test_overload_gets_503_with_retry_after(port: int, bound: str, monkeypatch: 
         connection.sendall(GET + b"Connection: close\r\n\r\n")
         answer = read(connection)
     assert answer.startswith(b"HTTP/1.1 503") and b"retry-after: 1\r\n" in answer
+
+
+def post(body: bytes, headers: bytes) -> bytes:
+    return b"POST / HTTP/1.1\r\nHost: localhost\r\n%sContent-Length: %d\r\n\r\n%s" % (headers, len(body), body)
+
+
+def chunked_post(body: bytes, headers: bytes) -> bytes:
+    head = b"POST / HTTP/1.1\r\nHost: localhost\r\n%sTransfer-Encoding: chunked\r\n\r\n" % headers
+    return head + b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
+
+
+def echoes(responses: bytes) -> list[bytes]:
+    """Return the requests' bodies from a sequence of the application's responses."""
+    return re.split(rb"HTTP/1.1 200 OK\r\n.*?\r\n\r\nok", responses, flags=re.DOTALL)[1:]
+
+
+def responses_to(packets: list[bytes]) -> bytes:
+    """Give the protocol exactly these packets, which a socket could join, and return what it writes until it closes."""
+
+    async def exchange() -> bytes:
+        closed = asyncio.Event()
+        transport = Mock(close=closed.set, is_closing=closed.is_set)
+        transport.get_extra_info = {"sockname": ("127.0.0.1", 1), "peername": ("127.0.0.1", 2)}.get
+        config = uvicorn.Config(request_threads.RequestThreads(application), ws="none", log_config=None)
+        connection = protocol.BoundedHeadProtocol(config, ServerState(), {})
+        connection.connection_made(transport)
+        for packet in packets:
+            connection.data_received(packet)
+        await closed.wait()
+        return b"".join(call.args[0] for call in transport.write.call_args_list)
+
+    return asyncio.run(exchange())
+
+
+@pytest.mark.parametrize("offer", OFFERS.values(), ids=OFFERS)
+def test_pipelined_requests_keep_their_bodies_with_an_offer_to_upgrade(offer: bytes) -> None:
+    lookalike = GET + b"\r\n"  # A body must never be taken for a request.
+    stream = post(b"a", offer) + post(b"", offer) + post(b"b", b"") + chunked_post(b"c", offer) + post(lookalike, offer + CLOSE)
+    for size in (1, 7, 100, len(stream)):
+        packets = [stream[start : start + size] for start in range(0, len(stream), size)]
+        assert echoes(responses_to(packets)) == [b"a", b"", b"b", b"c", lookalike], size
+
+
+def test_a_large_body_does_not_count_towards_the_head_that_follows_it() -> None:
+    body, last = b"x" * 2 * protocol.HEAD_BYTES_MAX, post(b"last", CLOSE)
+    assert echoes(responses_to([post(body, b"") + last[:20], last[20:]])) == [body, b"last"]
+
+
+@pytest.mark.full
+def test_a_kept_connection_takes_large_bodies_with_an_offer_and_expect(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
+    monkeypatch.setattr(request_threads, "BODY_SECONDS", 30)
+    body = bytes(range(256)) * 4000
+    with connect(port) as client, client.makefile("rb") as incoming:
+        for request in (post, chunked_post):
+            head, separator, rest = request(body, OFFERS["h2c"] + b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
+            client.sendall(head + separator)
+            assert incoming.readline() + incoming.readline() == b"HTTP/1.1 100 Continue\r\n\r\n"
+            client.sendall(rest)
+            response = http.client.HTTPResponse(client)
+            response.begin()
+            assert response.read() == b"ok" + body
+
+
+@pytest.mark.parametrize(
+    "invalid",
+    [b"CONNECT localhost:1 HTTP/1.1\r\n\r\n", post(b"0\r\n\r\n", OFFERS["h2c"] + b"Transfer-Encoding: chunked\r\n"), b"?"],
+    ids=["tunnel", "two lengths", "no method"],
+)
+def test_an_invalid_request_gets_400(invalid: bytes) -> None:
+    response = responses_to([invalid])
+    assert response.startswith(b"HTTP/1.1 400 ") and response.endswith(b"\r\n\r\nInvalid HTTP request received.")
+
+
+@pytest.mark.parametrize(
+    ("start", "status", "lengths"),
+    [
+        (b"HEAD / HTTP/1.1\r\n", b"200", [b"2"]),
+        (b"GET /?204 HTTP/1.1\r\n", b"204", []),
+        (b"GET /?304 HTTP/1.1\r\n", b"304", []),
+        (b"HEAD / HTTP/1.1\r\nno colon\r\n", b"400", []),
+    ],
+)
+def test_a_response_that_must_have_no_body_has_none(start: bytes, status: bytes, lengths: list[bytes]) -> None:
+    head, _, body = responses_to([start + CLOSE + b"\r\n"]).partition(b"\r\n\r\n")
+    assert (head.split()[1], re.findall(rb"content-length: (\d+)", head), body) == (status, lengths, b"")
+
+
+def test_a_refusal_has_no_chunks_for_a_client_of_http_1_0(settings: Any) -> None:
+    settings.DATA_UPLOAD_MAX_MEMORY_SIZE = 1
+    head, _, body = responses_to([post(b"long", b"").replace(b"HTTP/1.1", b"HTTP/1.0")]).partition(b"\r\n\r\n")
+    assert head.startswith(b"HTTP/1.1 413 ") and b"content-length: %d" % len(body) in head.splitlines()

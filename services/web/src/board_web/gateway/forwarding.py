@@ -14,7 +14,7 @@ from servicekit import correlation
 from servicekit.telemetry import middleware as telemetry
 from servicekit.telemetry import tracing
 
-from board_web.asgi_helpers import Application, Receive, Scope, Send
+from board_web.asgi_helpers import Application, Receive, Scope, Send, response_start
 from board_web.gateway import headers, refusals, routes, upstream
 from board_web.gateway.routes import Service
 from board_web.gateway.upstream import BadGateway, Busy, Request, Response, Upstream
@@ -53,9 +53,9 @@ class Gateway:
                 return
             telemetry.record(request, f"gateway:{service.name}", response.status, started, span)
 
-        encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
+        body_bytes = None if request.method == "HEAD" else len(response.body)
         has_unread_body = _announces_too_much(request)
-        await send({"type": "http.response.start", "status": response.status, "headers": encoded})
+        await send(response_start(response.status, response.headers, body_bytes))
         await send({"type": "http.response.body", "body": response.body, "more_body": has_unread_body})
         if has_unread_body:
             # If the connection were closed at once, a client that is still sending would not see the response.

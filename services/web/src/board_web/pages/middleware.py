@@ -1,5 +1,6 @@
 """Middleware for the HTML pages: compression, security and cache headers, and error pages for failures of other services."""
 
+import copy
 import gzip
 import io
 import secrets
@@ -11,6 +12,7 @@ from django.conf import settings
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware, re_accepts_gzip
+from django.middleware.http import ConditionalGetMiddleware
 from django.utils.cache import patch_vary_headers
 from django.utils.translation import override
 from servicekit.rest.headers import FORMS
@@ -55,12 +57,25 @@ class TextGZipMiddleware(GZipMiddleware):
 
 
 class PagesMiddleware:
-    """Sets the content security policy, and turns errors of other services and of the database into error pages."""
+    """Sets the content security policy, and turns errors of other services and of the database into error pages.
+
+    It also gives HEAD the same ETag and the same 304 as GET.
+    """
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response
+        self._conditional_get = ConditionalGetMiddleware(get_response)
 
-    def __call__(self, request: HttpRequest) -> HttpResponse:
+    def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        response = self._respond(request)
+        if request.method != "HEAD":
+            return response
+        # Django's middleware skips HEAD, because it expects the body to be gone. Here only the server drops the body.
+        as_get = copy.copy(request)
+        as_get.method = "GET"
+        return self._conditional_get.process_response(as_get, response)
+
+    def _respond(self, request: HttpRequest) -> HttpResponse:
         if request.path.startswith(errors.API):
             # The REST API always responds in English: programs use the codes, and logs are easier to read in one language.
             with override("en"):
