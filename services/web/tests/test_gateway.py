@@ -1,4 +1,7 @@
-"""Tests the API gateway in a real uvicorn, in front of a stub that stands for the services."""
+"""Tests the API gateway in a real uvicorn, in front of a stub that records requests and has faults on demand.
+
+tests/e2e/test_http_clients.py tests it in front of the real services.
+"""
 
 import http.client
 import json
@@ -16,6 +19,7 @@ from typing import Any
 import pytest
 import uvicorn
 from board_web.asgi_helpers import Receive, Scope, Send, refuse
+from board_web.clients import http as pages_client
 from board_web.gateway import forwarding, routes, upstream
 from servicekit.telemetry import middleware as telemetry
 from waiting import wait_until
@@ -48,11 +52,18 @@ class Stub(ThreadingHTTPServer):
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     server: Stub
+    stray_bytes = b""
 
     def respond(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         headers = {name.lower(): value for name, value in self.headers.items()}
         self.server.received.append(Received(self.path, headers, body, self.client_address[1]))
+        self.wfile.write(self.stray_bytes)
+        if status := self.path.partition("?late-body=")[2]:
+            # The body comes at the worst moment, when the connection's next request has been sent.
+            self.wfile.write(f"HTTP/1.1 {status} \r\nContent-Length: 2\r\n\r\n".encode())
+            self.stray_bytes = b"{}"
+            return
         fault = self.path.partition("?fault=")[2]
         if fault:
             self.close_connection = True
@@ -198,10 +209,24 @@ def test_the_client_gets_public_urls_and_no_cookie(address: Address, stub: Stub)
 def test_all_methods_share_a_connection_and_are_counted(address: Address, stub: Stub, monkeypatch: pytest.MonkeyPatch) -> None:
     counted = []
     monkeypatch.setattr(telemetry, "count_request", lambda *labels: counted.append(labels))
-    methods = ("GET", "HEAD", "OPTIONS", "POST")
+    methods = ("GET", "OPTIONS", "POST", "HEAD")
     assert {address.ask(method, "/v1/articles").headers["Content-Length"] for method in methods} == {"2"}
     assert len({request.port for request in stub.received}) == 1
     assert counted == [(method, 200, "gateway:article") for method in methods]
+
+
+@pytest.mark.parametrize(("method", "status", "length"), [("HEAD", 200, "2"), ("GET", 204, None), ("GET", 304, None)])
+def test_a_forbidden_body_does_not_spoil_the_next_request(address: Address, method: str, status: int, length: str | None) -> None:
+    reply = address.ask(method, f"/v1/articles?late-body={status}")
+    assert address.ask("POST", "/v1/articles").status == 200
+    assert (reply.status, reply.headers["Content-Length"]) == (status, length)
+
+
+@pytest.mark.parametrize("status", [204, 304])
+def test_a_forbidden_body_does_not_spoil_the_next_request_of_a_page(stub: Stub, status: int) -> None:
+    url = f"http://{HOST}:{stub.server_port}/v1/articles"
+    assert pages_client.ask("POST", f"{url}?late-body={status}").body is None
+    assert pages_client.ask("POST", url).body == {}
 
 
 def test_bodies_are_bounded(address: Address, stub: Stub, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,7 @@ import urllib3
 
 from servicekit.correlation import HEADER, require_id
 from servicekit.rest import service_key
+from servicekit.rest.connections import pool_manager
 from servicekit.rest.problems import Unavailable
 from servicekit.rest.retrying import with_reconnect
 from servicekit.telemetry import tracing
@@ -26,7 +27,7 @@ class Neighbours:
         """With `as_service`, a request without a user's `authorization` carries the secret that the services share."""
         self._default_authorization = service_key.AS_SERVICE if as_service else None
         self._timeout_seconds = timeout_seconds
-        self._http = urllib3.PoolManager(maxsize=connections, retries=False)
+        self._http = pool_manager(connections)
 
     def get(self, url: str, *, authorization: str | None = None, **query: str | int) -> dict[str, Any] | None:
         """Return the JSON body of the response, or None for 404. `authorization` is the caller's header, which is passed on.

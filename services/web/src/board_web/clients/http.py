@@ -17,6 +17,7 @@ from urllib.parse import urlencode
 
 import urllib3
 from servicekit.correlation import HEADER, require_id
+from servicekit.rest.connections import pool_manager
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
@@ -39,7 +40,7 @@ REFUSALS = range(400, 500)
 FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
-_http = urllib3.PoolManager(num_pools=8, maxsize=CONNECTIONS, block=False, retries=False, timeout=TIMEOUT)
+_http = pool_manager(CONNECTIONS, TIMEOUT)
 _threads = ElasticThreads(CONNECTIONS, "upstream")
 _breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 

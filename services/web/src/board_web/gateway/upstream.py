@@ -10,6 +10,7 @@ from functools import partial
 from urllib.parse import urlsplit
 
 import urllib3
+from servicekit.rest.connections import pool_manager
 from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
 from urllib3.exceptions import HTTPError, ReadTimeoutError
 
@@ -53,7 +54,7 @@ class Upstream:
     def __init__(self, url: str) -> None:
         self.pending = 0  # The requests that wait for a thread or for their response.
         self._base_path = urlsplit(url).path.rstrip("/")
-        self._connections = urllib3.connection_from_url(url, maxsize=THREADS, retries=False)
+        self._connections = pool_manager(THREADS).connection_from_url(url)
         self._threads = ElasticThreads(THREADS, "gateway")
         self._free_threads = asyncio.Semaphore(THREADS)
 
