@@ -46,21 +46,29 @@ class Answer:
 class Caddy:
     """A Caddy proxy. Its address is known before it starts, because the board must be configured with it."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, name: str = NAME) -> None:
         self._directory = directory
+        self._name = name
         self._program = shutil.which("caddy")
         self.port = free_ports(1)[0]
-        self.url = f"https://{NAME}:{self.port}"
+        self.url = f"https://{name}:{self.port}"
 
     @property
     def is_installed(self) -> bool:
         return self._program is not None
 
+    @property
+    def authority(self) -> Path:
+        """The certificate that clients must trust. It exists once the proxy has started."""
+        (file,) = list(self._directory.rglob("root.crt")) or [self._directory / "none yet"]
+        return file
+
     @contextlib.contextmanager
     def before(self, port_base: int) -> Iterator[None]:
         """Run the proxy in front of the board with these ports, during the block."""
-        text = CADDYFILE.read_text("utf-8").replace("\nboard.example.org {", f"\n{NAME}:{self.port} {{")
+        text = CADDYFILE.read_text("utf-8")
         text = re.sub(rf"(?<={re.escape(HOST)}:)\d+", lambda port: str(int(port[0]) - PORT_BASE + port_base), text)
+        text = text.replace("\nboard.example.org {", f"\n{self._name}:{self.port} {{")
         (self._directory / "Caddyfile").write_text(
             text.replace("\n{\n", "\n{\n" + "".join(f"\t{option}\n" for option in ALONE)), "utf-8"
         )
@@ -88,11 +96,10 @@ class Caddy:
         self, method: str, path: str, body: Any = None, *, headers: dict[str, str] | None = None, source: str = HOST
     ) -> Answer:
         """One request, from this address of the loopback network. The certificate is checked; `path` is sent as it is."""
-        (authority,) = list(self._directory.rglob("root.crt")) or [self._directory / "none yet"]
-        context = ssl.create_default_context(cafile=authority)
+        context = ssl.create_default_context(cafile=self.authority)
         plain = socket.create_connection((HOST, self.port), TIMEOUT_SECONDS, (source, 0))
-        with plain, contextlib.closing(http.client.HTTPConnection(NAME, self.port)) as connection:
-            connection.sock = context.wrap_socket(plain, server_hostname=NAME)
+        with plain, contextlib.closing(http.client.HTTPConnection(self._name, self.port)) as connection:
+            connection.sock = context.wrap_socket(plain, server_hostname=self._name)
             sent = None if body is None else json.dumps(body)
             connection.request(method, path, sent, {"Content-Type": "application/json", **(headers or {})})
             answer = connection.getresponse()
