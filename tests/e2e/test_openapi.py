@@ -6,6 +6,7 @@ Its writes become events, so afterwards every consumer must have caught up, and 
 In the API, "boards" are the site's forums.
 """
 
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -28,6 +29,7 @@ SEED = 9
 EXAMPLES_PER_OPERATION = 5
 # Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
 WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
+HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(Path(__file__).parents[1] / "support")}
 
 
 @pytest.fixture(scope="module")
@@ -78,6 +80,7 @@ def run_schemathesis(document_url: str, token: str, directory: Path, options: li
             *options,
         ],
         cwd=directory,
+        env=os.environ | HOOKS,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,

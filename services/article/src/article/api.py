@@ -130,7 +130,9 @@ class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untype
 
     def map_serializer(self, auto_schema: Any, direction: str) -> dict[str, Any]:
         schema = auto_schema._map_serializer(self.target, direction, bypass_extensions=True)
-        return {**schema, "anyOf": [{"required": [name]} for name in EDITABLE]}
+        has_a_change = {"anyOf": [{"required": [name]} for name in EDITABLE]}
+        # Generators of clients take `anyOf` for a union of types, and would leave the body untyped. They skip a `not`.
+        return {**schema, "not": {"not": has_a_change}}
 
 
 class LikesOutput(serializers.Serializer[Any]):

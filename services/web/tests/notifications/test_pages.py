@@ -13,6 +13,7 @@ from board_services import BoardServices
 from board_web.notifications import blocks, service
 from board_web.notifications.models import ChangedBlocks
 from django.conf import settings
+from export_fields import assert_described
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
@@ -43,5 +44,6 @@ def test_data_download_has_the_visits_and_names_what_is_missing(join: Join, serv
     minji.get(f"/a/{post}")
     answer = minji.client.post("/settings/data", {"csrfmiddlewaretoken": minji.client.cookies[settings.CSRF_COOKIE_NAME].value})
     found = json.loads(b"".join(answer.streaming_content))
+    assert_described(found)
     assert [visit["article_id"] for visit in found["visits"]] == [post]
     assert "notifications" in found["missing"][0]["what"] and "notifications" not in found

@@ -39,6 +39,7 @@ from board_web.pictures.adding import attachment_add
 from board_web.saved import posts
 from django.contrib.sessions.models import Session
 from django.core.files.uploadedfile import SimpleUploadedFile
+from export_fields import assert_described
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
 from service_suite import HOST, ROOT, ServiceProcess, free_ports
@@ -159,6 +160,7 @@ def test_download_is_complete_or_fails_with_503(story: Story, services: BoardSer
     response = download(story.visitor)
     text = response.getvalue().decode()
     export = json.loads(text)
+    assert_described(export)
     assert text == json.dumps(export, ensure_ascii=False, indent=2) + "\n"
     assert response["Content-Disposition"].startswith("attachment") and response["Content-Type"] == "application/json"
     assert (export["account"]["name"], export["account"]["email"]) == ("민지", "minji@example.org") and "argon2" not in text

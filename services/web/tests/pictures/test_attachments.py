@@ -31,6 +31,7 @@ from board_web.uploads import names, operations
 from django.core.files.storage import default_storage
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
+from export_fields import assert_described
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now
 
@@ -170,6 +171,7 @@ def test_a_purge_keeps_only_linked_files_and_a_lost_one_is_noticed(api: Client, 
 def test_files_are_exported_and_erased_with_the_account(api: Client, mina: Visitor, services: BoardServices) -> None:
     upload(api)
     exported = json.loads(api.get("/v1/accounts/me/data").getvalue())
+    assert_described(exported)
     assert [(file["name"], base64.b64decode(file["base64"])) for file in exported["files"]] == [(NAME, PDF)]
     assert exported["pictures"] == []
     user = User.objects.get(id=mina.id)

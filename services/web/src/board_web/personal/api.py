@@ -1,7 +1,6 @@
 """The REST API endpoint from which a user downloads all their data."""
 
 from django.http import FileResponse
-from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema
 from rest_framework.exceptions import Throttled
 from rest_framework.permissions import IsAuthenticated
@@ -13,6 +12,7 @@ from servicekit.rest.problems import NotFound
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.personal import export
+from board_web.personal.export_schema import ExportOutput
 
 
 class DataView(APIView):
@@ -20,7 +20,7 @@ class DataView(APIView):
 
     permission_classes = (IsAuthenticated,)
 
-    @extend_schema(responses=OpenApiTypes.OBJECT)
+    @extend_schema(responses=ExportOutput)
     def get(self, request: Request) -> FileResponse:
         """Everything of the token's owner: account, posts, comments, likes, blocks and reports. Ten times an hour."""
         user = User.objects.filter(id=caller_of(request).id).first()

@@ -1,4 +1,4 @@
-"""Exports all of a user's data as one JSON file.
+"""Exports all of a user's data as one JSON file, whose fields `export_schema` describes.
 
 The JSON is written to an anonymous temporary file, and sent only when it is complete. Pictures and attachments are then streamed
 from their storage, because a copy for each download would take more disk space than the account's quota.

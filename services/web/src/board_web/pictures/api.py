@@ -40,6 +40,8 @@ NAME = OpenApiParameter(
     required=True,
     description="The name of the download, with its extension. Only a multipart form may leave it out.",
 )
+# Any content type is accepted. Generators of clients know this one, and skip an operation with `image/*`.
+PICTURE_BODY = {"application/octet-stream": OpenApiTypes.BINARY}
 FILE_BODY = {"application/octet-stream": {"type": "string", "format": "binary", "minLength": 1}}
 
 
@@ -139,7 +141,7 @@ class PicturesView(UploadView):
         """List the caller's pictures by id, with the quota."""
         return Response(PictureListOutput(_list(request, PICTURES)).data)
 
-    @extend_schema(request={"image/*": OpenApiTypes.BINARY}, parameters=[AltQuery, KEY], responses={201: PictureOutput})
+    @extend_schema(request=PICTURE_BODY, parameters=[AltQuery, KEY], responses={201: PictureOutput})
     def post(self, request: Request) -> Response:
         """Add a JPEG, PNG, WebP, GIF, HEIC, AVIF or BMP of at most 100 MB: as the body, or as the multipart field `file`.
 
