@@ -195,11 +195,14 @@ services:
     extends: { file: deploy/compose/infrastructure.yml, service: board-scripts }
 
   # docker compose run --rm kafka kafka-topics.sh --bootstrap-server broker-1:19092 --list
-  kafka: { extends: { file: deploy/compose/infrastructure.yml, service: kafka } }
+  kafka:
+    extends: { file: deploy/compose/infrastructure.yml, service: kafka }
+    profiles: [commands]
 
   # Runs a program of examples/, as you have saved it: docker compose run --rm example read_articles.py
   example:
     extends: { file: deploy/compose/infrastructure.yml, service: example }
+    profiles: [commands]
     environment: *kafka-client
     volumes: ["./examples:/examples:ro,z"]
 

@@ -1,6 +1,6 @@
 # The details of the brokers, stores and tools in docker-compose.yml. Nothing here may depend on the services' code or on their
 # list, because Compose would then replace brokers and stores whenever a service changes.
-# docker-compose.yml repeats each `depends_on`, because Compose 2.32 does not pass it on through `extends`.
+# docker-compose.yml repeats what `extends` does not always pass on: `depends_on` for Compose 2.32, `profiles` for podman-compose.
 
 # By default a log is never rotated, and the logs share the disk with all data. Both Docker and Podman have this driver.
 x-logging: &logging
