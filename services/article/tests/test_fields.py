@@ -8,10 +8,11 @@ the short ones among them, such as the title.
 from typing import Any
 
 import pytest
-from article import api, events, services
-from article.importing import articles_import
+from article import events, services
+from article.api import articles
 from article.models import Article
-from article.republishing import Articles
+from article.upkeep.importing import articles_import
+from article.upkeep.republishing import Articles
 from board_events import article as types
 from board_events.catalog import CATALOG
 from board_events.fields import POST_HEADINGS, POST_TEXTS, Post, PostSummary
@@ -46,14 +47,14 @@ def test_the_migrations_have_every_text() -> None:
 
 
 def test_the_serializers_have_every_field() -> None:
-    assert set(api.ArticleOutput().fields) == set(Post.__annotations__), "api.py and fields.py differ"
-    assert set(api.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, "api.py and fields.py differ"
-    for serializer in (api.ArticleCreateInput, api.ArticleUpdateInput):
-        assert set(POST_TEXTS) <= set(serializer().fields), f"{serializer.__name__} in api.py lacks a text"
+    assert set(articles.ArticleOutput().fields) == set(Post.__annotations__), "the API and fields.py differ"
+    assert set(articles.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, "the API and fields.py differ"
+    for serializer in (articles.ArticleCreateInput, articles.ArticleUpdateInput):
+        assert set(POST_TEXTS) <= set(serializer().fields), f"{serializer.__name__} in api/articles.py lacks a text"
 
 
 def test_the_api_the_table_and_the_events_allow_the_same_lengths() -> None:
-    for serializer, event_type in ((api.ArticleCreateInput, types.CREATED), (api.ArticleUpdateInput, types.UPDATED)):
+    for serializer, event_type in ((articles.ArticleCreateInput, types.CREATED), (articles.ArticleUpdateInput, types.UPDATED)):
         schema = CATALOG[event_type].schema(max(CATALOG[event_type].versions))["properties"]
         for name in POST_TEXTS:
             assert serializer().fields[name].max_length == schema[name]["maxLength"], name

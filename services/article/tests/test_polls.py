@@ -5,9 +5,11 @@ from importlib import import_module
 from typing import Any
 
 import pytest
-from article import poll_backfill, polls, services, writers, writers_api
+from article import polls, services, writers
+from article.api import writers as writers_api
 from article.models import AnonymizedVotes, Article, Vote
-from article.republishing import Articles
+from article.upkeep import poll_backfill
+from article.upkeep.republishing import Articles
 from at_once import at_once
 from django.db import connection, transaction
 from django.test import Client

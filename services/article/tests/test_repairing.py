@@ -1,10 +1,10 @@
 """A repair corrects imported articles, and spares those that somebody has changed since the import listed them."""
 
 import pytest
-from article import repairing
-from article.importing import articles_import
 from article.models import Article
 from article.services import article_delete, article_update, like_set
+from article.upkeep import repairing
+from article.upkeep.importing import articles_import
 from django.core.management import call_command
 from rest_framework.exceptions import ValidationError
 from servicekit.ids import IMPORT_MARK

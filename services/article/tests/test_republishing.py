@@ -22,7 +22,7 @@ from unittest.mock import Mock
 import pytest
 from article import events, moderation, services, writers
 from article.models import Article, Tombstone
-from article.republishing import Articles
+from article.upkeep.republishing import Articles
 from confluent_kafka import KafkaError, KafkaException, Producer
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction

@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from comment import api, articles, writers_api
+from comment import articles
+from comment.api import comments, writers
 from comment.models import Comment
 from django.test import Client
 from service_suite import client_of
@@ -27,7 +28,7 @@ def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServ
     for name, value in found.settings.items():
         setattr(settings, name, value)
     fresh = articles.Articles()  # An empty cache of the articles' states.
-    for module in (api, writers_api):
+    for module in (comments, writers):
         monkeypatch.setattr(module, "articles", fresh)
     yield found
     found.stop()

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from comment import erasing
 from comment.models import Comment
 from comment.services import comment_create
+from comment.upkeep import erasing
 from django.core.management import CommandError, call_command
 from django.utils import timezone
 from outbox_events import outbox_events

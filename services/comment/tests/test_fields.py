@@ -10,10 +10,11 @@ import pytest
 from board_events import comment as types
 from board_events.fields import COMMENT_TEXTS
 from board_events.fields import Comment as Declared
-from comment import api, events
-from comment.importing import comments_import
+from comment import events
+from comment.api import comments
 from comment.models import Comment, Thread
-from comment.republishing import Comments
+from comment.upkeep.importing import comments_import
+from comment.upkeep.republishing import Comments
 from service_suite import client_of
 from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
@@ -34,7 +35,7 @@ def last_event() -> dict[str, Any]:
 def test_the_model_and_the_serializer_have_every_field() -> None:
     # The API has the depth, which the model computes from the path.
     stored = {field.attname for field in Comment._meta.fields} ^ {"path", "depth"}
-    assert stored == set(api.CommentOutput().fields) == set(Declared.__annotations__), "models.py, api.py and fields.py differ"
+    assert stored == set(comments.CommentOutput().fields) == set(Declared.__annotations__), "the model, API and fields.py differ"
 
 
 @pytest.mark.full

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 from at_once import at_once
 from board_services import BoardServices
-from comment import api, articles, moderation, services, writers_api
+from comment import articles, moderation, services
+from comment.api import comments, writers
 from comment.models import Comment, Thread
 from django.test import Client
 from outbox_events import outbox_events
@@ -32,7 +33,7 @@ def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServ
     found.article(id="5")  # `write` comments on this one by default.
     for name, value in found.settings.items():
         setattr(settings, name, value)
-    for module in (api, writers_api):
+    for module in (comments, writers):
         monkeypatch.setattr(module, "articles", fresh)
     yield found
     found.stop()

@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from comment.importing import comments_import
 from comment.models import Comment
-from comment.repairing import comments_repair, imported_texts
 from comment.services import comment_create, comment_delete, comment_update
+from comment.upkeep.importing import comments_import
+from comment.upkeep.repairing import comments_repair, imported_texts
 from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.identity import Caller

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 from event_histories import BEGIN, History
-from popular import eviction
+from popular.upkeep import eviction
 from reading_suite import Feed, ranked
 from redis import Redis
 

@@ -18,8 +18,8 @@ from fake_owners import FakeOwners, article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
 from popular import consumers, projection, tasks
-from popular.comparison import Rules
 from popular.projection import SHAPE
+from popular.upkeep.comparison import Rules
 from reading_suite import Feed, contents
 from redis import Redis
 from servicekit.consuming import comparing

@@ -17,7 +17,8 @@ from django.core.management import call_command
 from django.test import Client
 from event_histories import BEGIN, History
 from fake_owners import FakeOwners
-from read_view import eviction, tasks
+from read_view import tasks
+from read_view.upkeep import eviction
 from reading_suite import Feed, consuming, ranked, wait_until_taken
 from redis import Redis
 from servicekit.consuming import comparing

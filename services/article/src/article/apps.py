@@ -5,4 +5,4 @@ from django.apps import AppConfig
 
 class ArticleConfig(AppConfig):
     name = "article"
-    worker_components = ("article.poll_backfill.make_backfill",)  # Factories of what `manage.py worker` runs.
+    worker_components = ("article.upkeep.poll_backfill.make_backfill",)  # Factories of what `manage.py worker` runs.

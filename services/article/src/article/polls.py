@@ -113,7 +113,7 @@ def votes_publish(article: Article) -> None:
 
 
 def results(article: Article, reader_id: int | None) -> dict[str, Any]:
-    """Return the poll with its votes, as `polls_api.PollOutput` describes it. Raises FieldConflict if there is none."""
+    """Return the poll with its votes, as `api.polls.PollOutput` describes it. Raises FieldConflict if there is none."""
     poll = poll_of(article)
     votes = dict(article.votes.order_by("id").values_list("user_id", "options"))
     anonymized = AnonymizedVotes.of(article)

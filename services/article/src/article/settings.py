@@ -12,7 +12,8 @@ DATABASES = {"default": environment.database()}
 OUTBOX_CREATES_TOPICS = False
 # Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
-REPUBLISH = "article.republishing.PUBLISHER"  # Writes the database's current state to Kafka again, to repair or shorten the log.
+# Writes the database's current state to Kafka again, to repair or shorten the log.
+REPUBLISH = "article.upkeep.republishing.PUBLISHER"
 # The time zone in which a day begins. A republish sends the likes of an article's first day, by which popular articles rank.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 # A purge (erasing deleted texts from disk) stops rewriting a PostgreSQL table once a request has waited this long for the

@@ -5,4 +5,4 @@ from django.apps import AppConfig
 
 class CommentConfig(AppConfig):
     name = "comment"
-    before_purge = ("comment.erasing.delete_orphans",)  # Run first: deletes the comments of deleted articles.
+    before_purge = ("comment.upkeep.erasing.delete_orphans",)  # Run first: deletes the comments of deleted articles.

@@ -11,7 +11,8 @@ DATABASES = {"default": environment.database()}
 OUTBOX_CREATES_TOPICS = False
 # Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
-REPUBLISH = "comment.republishing.PUBLISHER"  # Writes the database's current state to Kafka again, to repair or shorten the log.
+# Writes the database's current state to Kafka again, to repair or shorten the log.
+REPUBLISH = "comment.upkeep.republishing.PUBLISHER"
 # The time zone in which a day begins. A republish sends the comment count of an article's first day, for the popular list.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")

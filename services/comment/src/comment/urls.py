@@ -6,23 +6,23 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from comment import api, moderation_api, new_counts_api, writers_api
+from comment.api import comments, moderation, new_counts, writers
 
 register_converter(IdConverter, "id")
 
 # Rules: OPEN is for everybody, POSTS shows only the boards that the caller may read, and STAFF needs staff.
 urlpatterns = [
-    path("v1/comments", declare(Rule.POSTS, api.CommentsView.as_view())),
-    path("v1/comments/states", declare(Rule.POSTS, api.StatesView.as_view())),
-    path("v1/comments/<id:comment_id>", declare(Rule.POSTS, api.CommentView.as_view())),
-    path("v1/comments/<id:comment_id>/hidden", declare(Rule.STAFF, moderation_api.HiddenView.as_view())),
-    path("v1/comments/<id:comment_id>/place", declare(Rule.POSTS, api.PlaceView.as_view())),
-    path("v1/writers/<id:writer_id>/comments", declare(Rule.POSTS, writers_api.CommentsView.as_view())),
-    path("v1/articles/<id:article_id>/comment-count", declare(Rule.POSTS, api.CountView.as_view())),
-    path("v1/articles/<id:article_id>/first-comment", declare(Rule.POSTS, api.FirstView.as_view())),
-    path("v1/articles/<id:article_id>/last-comment", declare(Rule.POSTS, api.LastView.as_view())),
-    path("v1/comment-counts", declare(Rule.POSTS, api.CountsView.as_view())),
-    path("v1/comment-counts/new", declare(Rule.POSTS, new_counts_api.NewCountsView.as_view())),
+    path("v1/comments", declare(Rule.POSTS, comments.CommentsView.as_view())),
+    path("v1/comments/states", declare(Rule.POSTS, comments.StatesView.as_view())),
+    path("v1/comments/<id:comment_id>", declare(Rule.POSTS, comments.CommentView.as_view())),
+    path("v1/comments/<id:comment_id>/hidden", declare(Rule.STAFF, moderation.HiddenView.as_view())),
+    path("v1/comments/<id:comment_id>/place", declare(Rule.POSTS, comments.PlaceView.as_view())),
+    path("v1/writers/<id:writer_id>/comments", declare(Rule.POSTS, writers.CommentsView.as_view())),
+    path("v1/articles/<id:article_id>/comment-count", declare(Rule.POSTS, comments.CountView.as_view())),
+    path("v1/articles/<id:article_id>/first-comment", declare(Rule.POSTS, comments.FirstView.as_view())),
+    path("v1/articles/<id:article_id>/last-comment", declare(Rule.POSTS, comments.LastView.as_view())),
+    path("v1/comment-counts", declare(Rule.POSTS, comments.CountsView.as_view())),
+    path("v1/comment-counts/new", declare(Rule.POSTS, new_counts.NewCountsView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
     path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

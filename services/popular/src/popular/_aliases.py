@@ -1,6 +1,8 @@
 """Maps the former names in this package to today's, so that old imports keep working (see `tinykraft_wire.aliases`)."""
 
 ALIASES = {
+    "popular.comparison": "popular.upkeep.comparison",
+    "popular.eviction": "popular.upkeep.eviction",
     "popular.projection:COMMENT_POINTS": "popular.scoring:COMMENT_POINTS",
     "popular.projection:LIKE_POINTS": "popular.scoring:LIKE_POINTS",
     "popular.projection:NOTHING": "popular._retired:NOTHING",

@@ -8,4 +8,4 @@ from popular import consumers
 class Config(AppConfig):
     name = "popular"
     projection = consumers.PROJECTION  # The worker fills it from Kafka, and the API reads it.
-    worker_components = ("popular.eviction.make_evictor",)
+    worker_components = ("popular.upkeep.eviction.make_evictor",)

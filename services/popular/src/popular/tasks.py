@@ -12,9 +12,9 @@ from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.store import Change
 
 from popular import projection
-from popular.comparison import Rules
 from popular.documents import Document
 from popular.selectors import today
+from popular.upkeep.comparison import Rules
 
 log = logging.getLogger(__name__)
 PAGE_SIZE = 500

@@ -1,6 +1,7 @@
 """Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`)."""
 
 ALIASES = {
+    "read_view.eviction": "read_view.upkeep.eviction",
     "read_view.origins": "read_view.owners",
     "read_view.origins:Origins": "read_view.owners:OwningServices",
     "read_view.origins:PATIENCE_SECONDS": "read_view.owners:TIMEOUT_SECONDS",

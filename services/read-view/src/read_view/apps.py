@@ -8,4 +8,4 @@ from read_view import consumers
 class ReadViewConfig(AppConfig):
     name = "read_view"
     projection = consumers.PROJECTION  # The worker fills it from Kafka, and the API reads it.
-    worker_components = ("read_view.eviction.make_evictor",)
+    worker_components = ("read_view.upkeep.eviction.make_evictor",)

@@ -2,10 +2,10 @@
 
 from servicekit.upkeep.importing import ImportCommand
 
-from article.importing import articles_import
+from article.upkeep.importing import articles_import
 
 
 class Command(ImportCommand):
-    help = "Import articles with the ids and times they had elsewhere; article/importing.py has their fields."
+    help = "Import articles with the ids and times they had elsewhere; article/upkeep/importing.py has their fields."
     noun = "articles"
     take = articles_import  # ImportCommand passes the parsed lines to this function, which returns how many it imported.

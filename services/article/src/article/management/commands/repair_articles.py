@@ -2,11 +2,11 @@
 
 from servicekit.upkeep.importing import RepairCommand
 
-from article.repairing import articles_repair, imported_texts
+from article.upkeep.repairing import articles_repair, imported_texts
 
 
 class Command(RepairCommand):
-    help = "Correct imported articles that nobody has edited; article/repairing.py has the fields."
+    help = "Correct imported articles that nobody has edited; article/upkeep/repairing.py has the fields."
     noun = "articles"
     take = articles_repair
     texts = imported_texts

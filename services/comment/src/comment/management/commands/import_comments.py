@@ -2,10 +2,10 @@
 
 from servicekit.upkeep.importing import ImportCommand
 
-from comment.importing import comments_import
+from comment.upkeep.importing import comments_import
 
 
 class Command(ImportCommand):
-    help = "Import comments with the ids and times they had elsewhere; comment/importing.py has their fields."
+    help = "Import comments with the ids and times they had elsewhere; comment/upkeep/importing.py has their fields."
     noun = "comments"
     take = comments_import  # ImportCommand passes the parsed lines to this function, which returns how many it imported.

@@ -2,11 +2,11 @@
 
 from servicekit.upkeep.importing import RepairCommand
 
-from comment.repairing import comments_repair, imported_texts
+from comment.upkeep.repairing import comments_repair, imported_texts
 
 
 class Command(RepairCommand):
-    help = "Correct imported comments that nobody has edited; comment/repairing.py has the fields."
+    help = "Correct imported comments that nobody has edited; comment/upkeep/repairing.py has the fields."
     noun = "comments"
     take = comments_repair
     texts = imported_texts

@@ -1,4 +1,4 @@
-"""The REST API for changing one board. `api.py` has the view that lists and creates boards."""
+"""The REST API for changing one board. `articles.py` has the view that lists and creates boards."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of
 
 from article import boards
-from article.api import BoardOutput, reading_field
+from article.api.articles import BoardOutput, reading_field
 from article.models import BOARD_NAME_MAX, LAST
 
 

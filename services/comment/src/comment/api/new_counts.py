@@ -14,7 +14,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.parsing import query_of
 
 from comment import selectors
-from comment.api import token_of
+from comment.api.comments import token_of
 from comment.articles import articles
 
 ITEMS_MAX = 2000

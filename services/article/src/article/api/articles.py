@@ -30,8 +30,8 @@ from servicekit.rest.parsing import body_of, query_of
 from servicekit.rest.problems import Conflict
 
 from article import selectors, services, withdrawing
+from article.api.polls import PollFields
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
-from article.polls_api import PollFields
 
 EDITABLE = (*POST_TEXTS, "poll")
 PAGE_MAX = 1000  # A page by number costs as much as the ids of all pages before it. A cursor has no such cost.

@@ -14,7 +14,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of, query_of
 
 from article import audiences
-from article.api import AccessQuery, reading_field
+from article.api.articles import AccessQuery, reading_field
 
 
 class PolicyInput(serializers.Serializer[Any]):

@@ -14,9 +14,10 @@ from servicekit.rest.identity import HandOverInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
 
-from comment import importing, moderation, selectors
-from comment.api import CommentListOutput, for_caller, token_of
+from comment import moderation, selectors
+from comment.api.comments import CommentListOutput, for_caller, token_of
 from comment.articles import articles
+from comment.upkeep import importing
 
 READABLE, ALL = SCOPES = ("readable", "all")  # The query parameter `scope`. It is unrelated to `scope_of`, the caller's boards.
 

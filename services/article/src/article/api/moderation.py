@@ -13,7 +13,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of, query_of
 
 from article import moderation
-from article.api import ArticleOutput
+from article.api.articles import ArticleOutput
 from article.models import Article
 
 # The OpenAPI description of every DELETE here. A DELETE has no body, so its reason is a query parameter.

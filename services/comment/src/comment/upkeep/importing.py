@@ -16,7 +16,7 @@ from servicekit.rest.identity import Caller
 from comment import events
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread, Tombstone
 from comment.moderation import BATCH
-from comment.republishing import lock_threads
+from comment.upkeep.republishing import lock_threads
 
 
 class CommentInput(serializers.Serializer[Any]):

@@ -1,0 +1,1 @@
+"""Maintenance: importing articles, repairing an import, and publishing stored data to Kafka again."""
