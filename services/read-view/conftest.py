@@ -22,11 +22,11 @@ def no_owner(settings: Any) -> None:
 @pytest.fixture(autouse=True)
 def _fresh_store(client: Any) -> Iterator[None]:
     """Drop the selectors' cached store and client, so that they use this test's settings."""
-    selectors = importlib.import_module("read_view.selectors")
-    for held in (selectors._store, selectors._owners):
+    results = importlib.import_module("read_view.results")
+    for held in (results.projection_store, results.owning_services):
         held.cache_clear()
     yield
-    for held in (selectors._store, selectors._owners):
+    for held in (results.projection_store, results.owning_services):
         held.cache_clear()
 
 

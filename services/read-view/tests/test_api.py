@@ -14,7 +14,7 @@ from django.test import Client
 from event_histories import History, joined
 from fake_owners import FakeOwners
 from read_view import owners as owners_module
-from read_view import projection, selectors
+from read_view import projection, results
 from service_suite import bearer
 
 
@@ -35,7 +35,7 @@ def written(number: int) -> History:
 
 def mark_caught_up(store) -> None:
     """Record that the consumer has reached the end of the log. Until then, lists come from the fallback."""
-    store.mark_ends(selectors.ALL_PARTITIONS)
+    store.mark_ends(results.ALL_PARTITIONS)
 
 
 def test_article_response_has_its_counts_and_source_headers(web: Client, feed, no_owner) -> None:

@@ -13,7 +13,7 @@ from event_histories import BEGIN, History, joined
 from fake_owners import FakeOwners
 from peers.valkey import valkey
 from read_view import owners as owners_module
-from read_view import selectors
+from read_view import results, selectors
 from read_view.projection import SHAPE
 from reading_suite import Feed
 from servicekit.rest.pagination import CursorField
@@ -28,30 +28,30 @@ def written(number: int, **given: str) -> History:
 
 def mark_caught_up(store) -> None:
     """Record that the consumer has reached the end of the log. Until then, lists come from the fallback."""
-    store.mark_ends(selectors.ALL_PARTITIONS)
+    store.mark_ends(results.ALL_PARTITIONS)
 
 
-def listed(result: selectors.Result) -> list[str]:
+def listed(result: results.Result) -> list[str]:
     return [item["id"] for item in result.body["items"]]
 
 
 def page(
     board_id: str | None = "1", *, number: int = 1, page_size: int = 20, before_id: str | None = None, sort: str = "new"
-) -> selectors.Result:
-    behind = selectors.Position(before_id) if before_id is not None else None
-    return selectors.article_list(board_id, selectors.Page(page_size, number, behind), sort)
+) -> results.Result:
+    behind = results.Position(before_id) if before_id is not None else None
+    return selectors.article_list(board_id, results.Page(page_size, number, behind), sort)
 
 
 def walk(sort: str, board_id: str | None = "1", *, page_size: int = 2) -> list[str]:
     """Return the ids of the whole list, following the cursors page by page."""
     found, behind = [], None
     while True:
-        result = selectors.article_list(board_id, selectors.Page(page_size, behind=behind), sort)
+        result = selectors.article_list(board_id, results.Page(page_size, behind=behind), sort)
         assert result.body["sort"] == sort
         found += listed(result)
         if result.body["next_cursor"] is None:
             return found
-        behind = CursorField(selectors.POSITION, selectors.Position.parse).run_validation(result.body["next_cursor"])
+        behind = CursorField(results.POSITION, results.Position.parse).run_validation(result.body["next_cursor"])
 
 
 # One article.
@@ -70,10 +70,10 @@ def test_projected_article_is_read_without_the_other_services(feed: Feed, no_own
 def test_missing_article_is_fetched_once_and_then_read_from_the_projection(owners: FakeOwners, feed: Feed) -> None:
     feed.deliver(joined("5", "민지"))
     owners.know(written(100))
-    results = [selectors.article_get("100") for _ in range(2)]
-    assert [result.provenance.source for result in results] == ["origin", "projection"]
-    assert results[0].body == results[1].body
-    assert results[0].body["writer_name"] == "민지"
+    reads = [selectors.article_get("100") for _ in range(2)]
+    assert [result.provenance.source for result in reads] == ["origin", "projection"]
+    assert reads[0].body == reads[1].body
+    assert reads[0].body["writer_name"] == "민지"
 
 
 def test_result_has_the_topic_partition_and_offset_of_the_last_event(feed: Feed, no_owner) -> None:
@@ -162,7 +162,7 @@ def test_response_older_than_at_least_is_requested_again(owners: FakeOwners, fee
 def test_unknown_article_raises_missing(owners: FakeOwners) -> None:
     with pytest.raises(selectors.Missing) as caught:
         selectors.article_get("100")
-    assert caught.value.provenance == selectors.Provenance("origin", None, None)
+    assert caught.value.provenance == results.Provenance("origin", None, None)
 
 
 def test_missing_article_raises_unavailable_while_the_article_service_is_down(no_owner) -> None:
@@ -253,10 +253,10 @@ def test_cursor_keeps_its_position_when_its_articles_score_changes(feed: Feed, s
     mark_caught_up(store)
     first = page(sort="liked", page_size=3)
     assert listed(first) == ["105", "104", "103"]
-    behind = selectors.Position("103", "liked", 0)
+    behind = results.Position("103", "liked", 0)
     assert first.body["next_cursor"] == behind.cursor()
     feed.deliver(histories[103].like(), histories[104].delete())
-    assert listed(selectors.article_list("1", selectors.Page(3, behind=behind), "liked")) == ["102", "101", "100"]
+    assert listed(selectors.article_list("1", results.Page(3, behind=behind), "liked")) == ["102", "101", "100"]
 
 
 def test_other_sort_orders_fall_back_to_newest_first_until_the_consumer_has_caught_up(
@@ -268,7 +268,7 @@ def test_other_sort_orders_fall_back_to_newest_first_until_the_consumer_has_caug
     result = page(sort="liked", page_size=1)
     assert (listed(result), result.body["sort"], result.provenance.source) == (["101"], "new", "origin")
     with pytest.raises(Unavailable, match="order liked is not known yet"):
-        selectors.article_list("1", selectors.Page(1, behind=selectors.Position("100", "liked", 1)), "liked")
+        selectors.article_list("1", results.Page(1, behind=results.Position("100", "liked", 1)), "liked")
     feed.deliver(*old.events, *new.events)
     store.mark_ends(selectors.ARTICLE_PARTITIONS)
     result = page(sort="liked")
@@ -282,16 +282,16 @@ def test_other_sort_orders_fall_back_to_newest_first_until_the_consumer_has_caug
 def test_writers_list_spans_boards_and_leaves_out_deleted_articles(feed: Feed, store, no_owner) -> None:
     histories = [written(100), written(101, board_id="2"), written(102)]
     with pytest.raises(Unavailable):
-        selectors.articles_of_writer("5", selectors.Page(2))
+        selectors.articles_of_writer("5", results.Page(2))
     for history in histories:
         feed.deliver(*history.events)
     mark_caught_up(store)
-    result = selectors.articles_of_writer("5", selectors.Page(2))
+    result = selectors.articles_of_writer("5", results.Page(2))
     assert (listed(result), result.body["next_cursor"], result.body["total"]) == (["102", "101"], "101", 3)
-    assert listed(selectors.articles_of_writer("5", selectors.Page(2, behind=selectors.Position("101")))) == ["100"]
-    assert listed(selectors.articles_of_writer("6", selectors.Page(2))) == []
+    assert listed(selectors.articles_of_writer("5", results.Page(2, behind=results.Position("101")))) == ["100"]
+    assert listed(selectors.articles_of_writer("6", results.Page(2))) == []
     feed.deliver(histories[2].delete())
-    assert listed(selectors.articles_of_writer("5", selectors.Page(2))) == ["101", "100"]
+    assert listed(selectors.articles_of_writer("5", results.Page(2))) == ["101", "100"]
 
 
 @pytest.mark.parametrize("has_some_articles", [True, False])
@@ -382,7 +382,7 @@ def test_corrupt_document_is_skipped(feed: Feed, store, client, no_owner) -> Non
 def test_valkey_outage_raises_unavailable(owners: FakeOwners, tmp_path, settings) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
-        for held in (selectors._store, selectors._owners):
+        for held in (results.projection_store, results.owning_services):
             held.cache_clear()
         with pytest.raises(selectors.Missing):
             selectors.article_get("100")

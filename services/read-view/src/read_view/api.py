@@ -24,7 +24,7 @@ from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import NotFound
 
-from read_view import selectors
+from read_view import results, selectors
 from read_view.projection import NEW, SORTS
 
 EVICTED = "X-Evicted-Below"  # Articles with lower ids may have been evicted from Valkey.
@@ -98,12 +98,12 @@ class ArticlePageQuery(PageQuery):
 
 
 class WriterQuery(ArticlePageQuery):
-    cursor = CursorField(ID, selectors.Position)
+    cursor = CursorField(ID, results.Position)
 
 
 class ArticleListQuery(ArticlePageQuery):
     board_id = IdField(required=False, help_text="Omit it for all boards.")
-    cursor = CursorField(selectors.POSITION, selectors.Position.parse)
+    cursor = CursorField(results.POSITION, results.Position.parse)
     sort = serializers.ChoiceField(
         SORTS, default=NEW, help_text="`active`: by the last comment or the creation. A cursor continues in its own order."
     )
@@ -164,8 +164,8 @@ class WriterView(ReadingView):
         )
 
 
-def _page(request: Request, query: Mapping[str, Any]) -> selectors.Page:
-    return selectors.Page(
+def _page(request: Request, query: Mapping[str, Any]) -> results.Page:
+    return results.Page(
         query["page_size"],
         query["page"],
         query["cursor"],
@@ -195,11 +195,11 @@ class ArticleView(ReadingView):
         return _with_provenance(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
 
 
-def _respond_list(request: Request, result: selectors.Result) -> HttpResponse:
+def _respond_list(request: Request, result: results.Result) -> HttpResponse:
     return _respond(request, selectors.only_readable(result, scope_of(request)))
 
 
-def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpResponse:
+def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResponse:
     """Write the result as JSON with an ETag, or respond 304 if the client has it already.
 
     DRF's renderer and Django's ConditionalGetMiddleware would do the same, but cost as much as reading the projection.
@@ -216,7 +216,7 @@ def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpRe
     return _with_provenance(response, result.provenance)
 
 
-def _with_provenance(response: T, provenance: selectors.Provenance) -> T:
+def _with_provenance(response: T, provenance: results.Provenance) -> T:
     response[SOURCE] = provenance.source
     if provenance.evicted_below is not None:
         response[EVICTED] = str(provenance.evicted_below)
