@@ -33,7 +33,7 @@ def offsets(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     # Committed(offset, leader epoch), where -1 is an unknown epoch.
     committed = {("t", 0): Committed(4, 3), ("t", 2): Committed(9, -1), ("u", 0): Committed(1, -1)}
     ends = {("t", 0): 10, ("t", 1): 7, ("t", 2): 9}
-    monkeypatch.setattr(module, "committed", lambda cluster, group: committed)
+    monkeypatch.setattr(module, "all_commits", lambda cluster, group: committed)
     monkeypatch.setattr(module, "log_end_offsets", lambda cluster, partitions: ends)
     return Cluster("127.0.0.1:1", "tests")
 
