@@ -236,7 +236,7 @@ def at_a_breakpoint(copy: SourceCopy) -> Iterator[tuple[DevTerminal, str]]:
 def test_a_handler_waits_at_a_breakpoint_and_the_supervised_worker_returns(copy: SourceCopy, pause_seconds: int) -> None:
     with at_a_breakpoint(copy) as (terminal, post_id):
         time.sleep(pause_seconds)
-        terminal.type("p article_id + 1")
+        terminal.type("p int(event.subject) + 1")
         terminal.expect(str(int(post_id) + 1))
         assert not is_counted(copy, post_id)
         assert "already runs in another terminal" in copy.run("dev", SERVICE, "worker").stderr
