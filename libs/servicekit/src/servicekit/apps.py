@@ -2,19 +2,22 @@
 
 from typing import Any
 
-from django.apps import AppConfig
 from django.conf import settings
+from django.core.checks import register
 from django.core.signals import request_started
 from django.db import connections
 from django.db.models.signals import pre_migrate
 
+from servicekit import checks
+from servicekit.app_config import ServiceConfig
 from servicekit.rest.startup import start_before_request
 
 
-class ServicekitConfig(AppConfig):
+class ServicekitConfig(ServiceConfig):
     name = "servicekit"
 
     def ready(self) -> None:
+        register(checks.check_hooks, checks.TAG)
         pre_migrate.connect(_lift_statement_timeout, dispatch_uid="servicekit")
         request_started.connect(start_before_request, dispatch_uid="servicekit")
 

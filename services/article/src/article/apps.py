@@ -1,8 +1,19 @@
 """The Django app of the article service, which owns boards, articles and likes."""
 
-from django.apps import AppConfig
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
+
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
 
-class ArticleConfig(AppConfig):
+def make_backfill() -> "Component":
+    from article.upkeep import poll_backfill
+
+    return poll_backfill.make_backfill()
+
+
+class ArticleConfig(ServiceConfig):
     name = "article"
-    worker_components = ("article.upkeep.poll_backfill.make_backfill",)  # Factories of what `manage.py worker` runs.
+    worker_components = (make_backfill,)  # Factories of what `manage.py worker` runs.

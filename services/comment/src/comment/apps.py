@@ -1,8 +1,16 @@
 """The Django app of the comment service. A purge is the job that erases deleted texts from disk."""
 
-from django.apps import AppConfig
+from datetime import datetime
+
+from servicekit.app_config import ServiceConfig
 
 
-class CommentConfig(AppConfig):
+def delete_orphans(began: datetime) -> None:
+    from comment.upkeep import erasing
+
+    erasing.delete_orphans(began)
+
+
+class CommentConfig(ServiceConfig):
     name = "comment"
-    before_purge = ("comment.upkeep.erasing.delete_orphans",)  # Run first: deletes the comments of deleted articles.
+    before_purge = (delete_orphans,)  # Run first: deletes the comments of deleted articles.

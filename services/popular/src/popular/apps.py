@@ -1,11 +1,22 @@
 """The Django app of the popular service. Its worker also runs a thread that evicts old articles when Valkey is nearly full."""
 
-from django.apps import AppConfig
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
 
 from popular import consumers
 
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
-class Config(AppConfig):
+
+def make_evictor() -> "Component":
+    from popular.upkeep import eviction
+
+    return eviction.make_evictor()
+
+
+class Config(ServiceConfig):
     name = "popular"
     projection = consumers.PROJECTION  # The worker fills it from Kafka, and the API reads it.
-    worker_components = ("popular.upkeep.eviction.make_evictor",)
+    worker_components = (make_evictor,)

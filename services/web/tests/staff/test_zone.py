@@ -19,7 +19,6 @@ from board_web.site.current import current
 from board_web.site.models import Site
 from django.apps import apps
 from django.utils import timezone
-from django.utils.module_loading import import_string
 from page_visitor import PASSWORD, Visitor
 
 NOW = datetime(2026, 7, 10, 3, 0, tzinfo=UTC)
@@ -82,7 +81,7 @@ def test_every_thread_of_the_worker_has_the_zone(database: Any, monkeypatch: pyt
     monkeypatch.setattr("board_web.site.current.threading", SimpleNamespace(Timer=lambda *_: SimpleNamespace(start=list)))
     Site.objects.update_or_create(defaults={"zone": stored})
     (factory,) = apps.get_app_config("site").worker_components
-    assert import_string(factory)() is None
+    assert factory() is None
     with ThreadPoolExecutor() as threads:
         assert str(threads.submit(timezone.localtime).result().tzinfo) == used
 

@@ -1,11 +1,11 @@
 """The Django app of the posting rate limits. The label has the app's former name, under which its migrations are recorded."""
 
-from django.apps import AppConfig
+from servicekit.app_config import ServiceConfig
 
 from board_rules.posting import rates
 
 
-class PostingConfig(AppConfig):
+class PostingConfig(ServiceConfig):
     name = "board_rules.posting"
     label = "servicekit_posting"
 

@@ -1,15 +1,46 @@
 """The Django app of the transactional outbox: a table of events that a relay sends to Kafka after their transaction commits."""
 
-from django.apps import AppConfig
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
+
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
+    from servicekit.telemetry.metrics import Sample
 
 
-class OutboxConfig(AppConfig):
+def outbox_samples() -> "Iterable[Sample]":
+    from servicekit.outbox import metrics
+
+    return metrics.samples()
+
+
+def make_relay() -> "Component":
+    from servicekit.outbox import relay
+
+    return relay.make_relay()
+
+
+def make_other_relays() -> "Component | None":
+    from servicekit.outbox import relays
+
+    return relays.make_other_relays()
+
+
+def make_log_watch() -> "Component | None":
+    from servicekit.upkeep.republishing import watch
+
+    return watch.make_log_watch()
+
+
+class OutboxConfig(ServiceConfig):
     name = "servicekit.outbox"
     label = "servicekit_outbox"
     default_auto_field = "django.db.models.BigAutoField"
-    metric_sources = (("outbox", "servicekit.outbox.metrics.samples"),)  # Functions that yield Prometheus samples.
+    metric_sources = (("outbox", outbox_samples),)  # Functions that yield Prometheus samples.
     worker_components = (  # Factories of the threads that `manage.py worker` runs.
-        "servicekit.outbox.relay.make_relay",
-        "servicekit.outbox.relays.make_other_relays",  # For further databases.
-        "servicekit.upkeep.republishing.watch.make_log_watch",  # Detects that Kafka and the database disagree.
+        make_relay,
+        make_other_relays,  # For further databases.
+        make_log_watch,  # Detects that Kafka and the database disagree.
     )

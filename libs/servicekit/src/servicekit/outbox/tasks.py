@@ -10,16 +10,15 @@ from datetime import datetime
 from importlib.util import find_spec
 from typing import Any
 
-from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
-from django.utils.module_loading import import_string
 
 from servicekit.outbox import databases, refusals
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.waking import wake_relay
+from servicekit.runtime import hooks
 
 log = logging.getLogger(__name__)
 QUEUE = TASK_QUEUE
@@ -70,9 +69,8 @@ def is_stuck(since: datetime) -> bool:
 
 def renew_lost() -> None:
     """Have the apps enqueue again what the queue may have lost, by calling the functions they list in `after_lost_tasks`."""
-    for app in apps.get_app_configs():
-        for path in getattr(app, "after_lost_tasks", ()):
-            import_string(path)()
+    for function in hooks.functions("after_lost_tasks"):
+        function()
 
 
 def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:

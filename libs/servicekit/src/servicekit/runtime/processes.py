@@ -15,11 +15,10 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Protocol, runtime_checkable
 
-from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from django.utils.module_loading import import_string
 
+from servicekit.runtime import hooks
 from servicekit.runtime.environment import PORT_MAX
 from servicekit.runtime.health import HealthServer, Problems, check_database
 from servicekit.runtime.kafka_config import client_file
@@ -158,9 +157,7 @@ class Worker:
 
 def make_worker() -> Worker:
     """Create the worker. Raises ImproperlyConfigured if it would have no component, or if a setting is invalid."""
-    # An AppConfig's `worker_components` are factories or their dotted names. Each returns a component or None.
-    entries = [entry for app in apps.get_app_configs() for entry in getattr(app, "worker_components", ())]
-    factories = (import_string(entry) if isinstance(entry, str) else entry for entry in entries)
+    factories = hooks.functions("worker_components")
     components = [component for factory in factories if (component := factory()) is not None]
     if not components:
         raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")

@@ -10,11 +10,9 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 
-from django.apps import apps
 from django.db import connections
-from django.utils.module_loading import import_string
 
-from servicekit.runtime import environment
+from servicekit.runtime import environment, hooks
 from servicekit.runtime.health import Problems
 from servicekit.runtime.project import service_name
 from servicekit.telemetry import metrics, tracing
@@ -70,8 +68,8 @@ def _start_metrics(process: str, own_address: str | None, sources: Mapping[str, 
     match = _ADDRESS.fullmatch(address)
     if match is None or not 0 < int(match["port"]) <= environment.PORT_MAX:
         environment.refuse("BOARD_METRICS", address, "off, or [HOST]:PORT such as 127.0.0.1:9100")
-    paths = {name: path for app in apps.get_app_configs() for name, path in getattr(app, "metric_sources", ())}
-    sources = {"pools": _pools, **{name: import_string(path) for name, path in paths.items()}, **sources}
+    app_sources = {name: hooks.resolve(source) for name, source in hooks.entries("metric_sources")}
+    sources = {"pools": _pools, **app_sources, **sources}
     try:
         from servicekit.telemetry.registry import MetricsServer, Registry  # noqa: PLC0415 - the library is optional
 

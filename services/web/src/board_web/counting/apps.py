@@ -1,9 +1,20 @@
 """Django app configuration of view counting, with the worker component that stores the counts."""
 
-from django.apps import AppConfig
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
+
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
 
-class CountingConfig(AppConfig):
+def make_view_counter() -> "Component":
+    from board_web.counting import writing
+
+    return writing.make_view_counter()
+
+
+class CountingConfig(ServiceConfig):
     name = "board_web.counting"
     label = "counting"
-    worker_components = ("board_web.counting.writing.make_view_counter",)
+    worker_components = (make_view_counter,)

@@ -1,15 +1,33 @@
 """Django app configuration of imports."""
 
-from django.apps import AppConfig
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
 
 from board_web.accounts.signals import address_confirmed, approved
 from board_web.receivers import connect_lazily
 
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
-class ImportingConfig(AppConfig):
+
+def make_hand_over() -> "Component":
+    from board_web.importing import claims
+
+    return claims.HandOver()
+
+
+def erase_unused(began: datetime) -> None:
+    from board_web.importing import erasing
+
+    erasing.erase_unused(began)
+
+
+class ImportingConfig(ServiceConfig):
     name = "board_web.importing"
-    worker_components = ("board_web.importing.claims.HandOver",)
-    after_purge = ("board_web.importing.erasing.erase_unused",)
+    worker_components = (make_hand_over,)
+    after_purge = (erase_unused,)
 
     def ready(self) -> None:
         connect_lazily(address_confirmed, "board_web.importing.claims.claim")

@@ -1,8 +1,8 @@
 """Django app configuration of the Kafka lessons and drills."""
 
-from django.apps import AppConfig
+from servicekit.app_config import ServiceConfig
 
 
-class LearnConfig(AppConfig):
+class LearnConfig(ServiceConfig):
     name = "board_web.learn"
     label = "learn"

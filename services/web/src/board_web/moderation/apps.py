@@ -1,20 +1,56 @@
-"""Django app configuration of moderation, with the dotted paths of its background jobs and of its hooks."""
+"""Django app configuration of moderation, with its background jobs and its hooks."""
 
-from django.apps import AppConfig
+from datetime import datetime
+from typing import TYPE_CHECKING
+
 from django.db.models.signals import post_save
+from servicekit.app_config import ServiceConfig
 from servicekit.outbox.idling import wake_after_commit
 
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
-class ModerationConfig(AppConfig):
+
+def make_remover() -> "Component":
+    from board_web.moderation import removals
+
+    return removals.make_remover()
+
+
+def make_sweeper() -> "Component":
+    from board_web.moderation import erasing
+
+    return erasing.make_sweeper()
+
+
+def make_report_closer() -> "Component":
+    from board_web.moderation import closing
+
+    return closing.ReportCloser()
+
+
+def is_purge_due() -> bool:
+    from board_web.moderation import erasing
+
+    return erasing.needs_purge()
+
+
+def purge_expired(began: datetime) -> None:
+    from board_web.moderation import erasing
+
+    erasing.purge_expired(began)
+
+
+class ModerationConfig(ServiceConfig):
     name = "board_web.moderation"
     label = "moderation"
     worker_components = (
-        "board_web.moderation.removals.make_remover",
-        "board_web.moderation.erasing.make_sweeper",
-        "board_web.moderation.closing.ReportCloser",
+        make_remover,
+        make_sweeper,
+        make_report_closer,
     )
-    needs_purge = ("board_web.moderation.erasing.needs_purge",)  # Tells whether a purge (erasing deleted texts from disk) is due.
-    after_purge = ("board_web.moderation.erasing.purge_expired",)  # Called during each purge.
+    needs_purge = (is_purge_due,)  # Tells whether a purge (erasing deleted texts from disk) is due.
+    after_purge = (purge_expired,)  # Called during each purge.
 
     def ready(self) -> None:
         post_save.connect(wake_after_commit, sender="moderation.Removal")

@@ -1,15 +1,32 @@
 """Django app configuration of the notification pages, with the background jobs that send data to the notification service."""
 
-from django.apps import AppConfig
+from typing import TYPE_CHECKING
+
 from django.db.models.signals import post_save
+from servicekit.app_config import ServiceConfig
 from servicekit.outbox.idling import wake_after_commit
 
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
-class NotificationsConfig(AppConfig):
+
+def follow_blocks() -> None:
+    from board_web.notifications import blocks
+
+    blocks.follow()
+
+
+def make_staff_sync() -> "Component":
+    from board_web.notifications import staff
+
+    return staff.make_staff_sync()
+
+
+class NotificationsConfig(ServiceConfig):
     name = "board_web.notifications"
     label = "notifications"
-    beside_pages = ("board_web.notifications.blocks.follow",)  # Starts a thread in the web process that sends members' blocks.
-    worker_components = ("board_web.notifications.staff.make_staff_sync",)  # Run by the background worker.
+    beside_pages = (follow_blocks,)  # Starts a thread in the web process that sends members' blocks.
+    worker_components = (make_staff_sync,)  # Run by the background worker.
 
     def ready(self) -> None:
         for model in ("accounts.User", "moderation.Report"):

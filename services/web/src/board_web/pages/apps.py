@@ -1,15 +1,29 @@
 """Django app configuration of the main pages: the translations, a purge hook, and a thread beside the web server."""
 
-from django.apps import AppConfig
+from datetime import datetime
+
+from servicekit.app_config import ServiceConfig
 
 from board_web.pages import catalogs
 
 
-class PagesConfig(AppConfig):
+def forget_writes(began: datetime) -> None:
+    from board_web.pages import erasing
+
+    erasing.forget_writes(began)
+
+
+def follow_unread() -> None:
+    from board_web.pages import unread
+
+    unread.follow()
+
+
+class PagesConfig(ServiceConfig):
     name = "board_web.pages"
     label = "pages"
-    after_purge = ("board_web.pages.erasing.forget_writes",)  # Called by the purge, which erases deleted texts from disk.
-    beside_pages = ("board_web.pages.unread.follow",)  # Starts the thread that caches the newest posts, for unread counts.
+    after_purge = (forget_writes,)  # Called by the purge, which erases deleted texts from disk.
+    beside_pages = (follow_unread,)  # Starts the thread that caches the newest posts, for unread counts.
 
     def ready(self) -> None:
         catalogs.install()

@@ -1,11 +1,36 @@
 """Django app configuration of pictures and attachments. Its hooks remove the files no post uses, and list the others."""
 
-from django.apps import AppConfig
+from collections.abc import Iterable
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from servicekit.app_config import ServiceConfig
+
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
 
 
-class PicturesConfig(AppConfig):
+def erase_unused(began: datetime) -> None:
+    from board_web.pictures import removing
+
+    removing.erase_unused(began)
+
+
+def list_required_files() -> Iterable[str]:
+    from board_web.pictures import inventory
+
+    return inventory.required()
+
+
+def make_sweeper() -> "Component":
+    from board_web.pictures import removing
+
+    return removing.make_sweeper()
+
+
+class PicturesConfig(ServiceConfig):
     name = "board_web.pictures"
     label = "pictures"
-    after_purge = ("board_web.pictures.removing.erase_unused",)  # Runs when deleted content is erased from all files.
-    required_files = ("board_web.pictures.inventory.required",)  # A backup checks that it has these files.
-    worker_components = ("board_web.pictures.removing.make_sweeper",)  # Periodic jobs of the background worker.
+    after_purge = (erase_unused,)  # Runs when deleted content is erased from all files.
+    required_files = (list_required_files,)  # A backup checks that it has these files.
+    worker_components = (make_sweeper,)  # Periodic jobs of the background worker.

@@ -1,8 +1,8 @@
 """Django app configuration of saved posts (bookmarks)."""
 
-from django.apps import AppConfig
+from servicekit.app_config import ServiceConfig
 
 
-class SavedConfig(AppConfig):
+class SavedConfig(ServiceConfig):
     name = "board_web.saved"
     label = "saved"

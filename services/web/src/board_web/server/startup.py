@@ -1,9 +1,7 @@
 """What each process of web starts before its first request. The setting SERVER_HOOKS lists these functions in their order."""
 
-from django.apps import apps
 from django.conf import settings
-from django.utils.module_loading import import_string
-from servicekit.runtime import debug_mode
+from servicekit.runtime import debug_mode, hooks
 
 from board_web.accounts import admission
 from board_web.mail import smtp
@@ -28,6 +26,5 @@ def refuse_debug_mode_for_club() -> None:
 def start_threads() -> None:
     """Start the thread that stores visits, and those of the functions that an AppConfig lists in `beside_pages`."""
     visits.follow()
-    for app in apps.get_app_configs():
-        for path in getattr(app, "beside_pages", ()):
-            import_string(path)()
+    for function in hooks.functions("beside_pages"):
+        function()

@@ -1,16 +1,22 @@
 """Django app configuration of the site's settings. After the first migration it stores the mode, "club" or "learner"."""
 
-from django.apps import AppConfig
 from django.db.models.signals import post_migrate
+from servicekit.app_config import ServiceConfig
 
 
-class SiteConfig(AppConfig):
+def follow_settings() -> None:
+    from board_web.site import current
+
+    current.follow()
+
+
+class SiteConfig(ServiceConfig):
     name = "board_web.site"
     label = "site"
-    worker_components = ("board_web.site.current.follow",)  # It returns no component, but runs on a timer of its own.
+    worker_components = (follow_settings,)  # It returns no component, but runs on a timer of its own.
 
     def ready(self) -> None:
-        from board_web.site import first_start  # noqa: PLC0415 - it needs the models
+        from board_web.site import first_start
 
         post_migrate.connect(first_start.store_mode, sender=self)
         post_migrate.connect(first_start.store_zone, sender=self)

@@ -1,8 +1,8 @@
 """Django app configuration of visits: the record of which threads a member has read."""
 
-from django.apps import AppConfig
+from servicekit.app_config import ServiceConfig
 
 
-class VisitsConfig(AppConfig):
+class VisitsConfig(ServiceConfig):
     name = "board_web.visits"
     label = "visits"

@@ -20,6 +20,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from servicekit import checks
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
@@ -47,6 +48,8 @@ class Command(BaseCommand):
             parser.add_argument(f"--{part}-metrics", default="off", metavar="[HOST]:PORT", help=f"metrics of the {part}")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if settings.DEBUG:
+            self.check(tags=[checks.TAG])
         use_pools()
         connection_created.connect(_shrink_page_cache)
         self._is_stopping = self._has_failed = False

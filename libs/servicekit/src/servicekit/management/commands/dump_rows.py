@@ -22,9 +22,8 @@ import django
 from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
-from django.utils.module_loading import import_string
 
-from servicekit.runtime import snapshot_orders
+from servicekit.runtime import hooks, snapshot_orders
 from servicekit.runtime.command_line import import_rest_framework_without_extras
 from servicekit.runtime.sqlite_snapshot import Snapshot
 from servicekit.upkeep import dumps, snapshots
@@ -73,5 +72,4 @@ def _holding() -> Iterator[None]:
 
 
 def _required_files() -> list[str]:
-    paths = [path for app in apps.get_app_configs() for path in getattr(app, "required_files", ())]
-    return [name for path in paths for name in import_string(path)()]
+    return [name for list_files in hooks.functions("required_files") for name in list_files()]

@@ -9,12 +9,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from django.apps import apps
 from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError, connection
-from django.utils.module_loading import import_string
 
+from servicekit.runtime import hooks
 from servicekit.upkeep import dumps
 
 
@@ -50,9 +49,8 @@ class Command(BaseCommand):
 
 def _after_restore() -> None:
     """Call the functions that installed apps list in `after_restore`. The tables are still those of the backup's release."""
-    for app in apps.get_app_configs():
-        for path in getattr(app, "after_restore", ()):
-            import_string(path)()
+    for function in hooks.functions("after_restore"):
+        function()
 
 
 def _is_empty() -> bool:

@@ -5,10 +5,12 @@ import os
 import sys
 from typing import Any
 
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
+from servicekit import checks
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
@@ -27,6 +29,8 @@ class Command(BaseCommand):
         # With Django's default logging settings, the worker would log nothing.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
         guard_against_crash_at_exit()  # Another project's manage.py has not called it.
+        if settings.DEBUG:
+            self.check(tags=[checks.TAG])
         use_pools()
         try:
             worker = make_worker()  # It has a thread for each entry in the apps' `worker_components`.

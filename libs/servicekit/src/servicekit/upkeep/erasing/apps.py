@@ -1,8 +1,8 @@
 """The Django app of `manage.py purge`. It has no tables."""
 
-from django.apps import AppConfig
+from servicekit.app_config import ServiceConfig
 
 
-class ErasingConfig(AppConfig):
+class ErasingConfig(ServiceConfig):
     name = "servicekit.upkeep.erasing"
     label = "servicekit_erasing"

@@ -19,8 +19,8 @@ from django.apps import apps
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error, connection
-from django.utils.module_loading import import_string
 
+from servicekit.runtime import hooks
 from servicekit.upkeep.erasing import postgresql, sqlite
 from servicekit.upkeep.erasing.waiting import NotErased
 
@@ -31,10 +31,6 @@ OF_OUTBOX = {"before": "servicekit.upkeep.erasing.outbox.wait_until_sent", "afte
 def moment(text: str) -> datetime:
     """argparse type: ISO 8601; without a zone it is local time."""
     return datetime.fromisoformat(text).astimezone()
-
-
-def _named_by_apps(attribute: str) -> list[str]:
-    return [path for app in apps.get_app_configs() for path in getattr(app, attribute, ())]
 
 
 class Command(BaseCommand):
@@ -50,14 +46,14 @@ class Command(BaseCommand):
         if options["check_log"]:
             call_command("republish", "--check", stdout=StringIO())  # only compares, and publishes nothing
         if options["step"] == "needed":
-            self._print_json(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
+            self._print_json(is_needed=any(needs_purge() for needs_purge in hooks.functions("needs_purge")))
             return
-        paths = _named_by_apps(f"{options['step']}_purge")
+        entries = hooks.entries(f"{options['step']}_purge")
         if apps.is_installed("servicekit.outbox"):
-            paths.append(OF_OUTBOX[options["step"]])
+            entries.append(OF_OUTBOX[options["step"]])
         try:
-            for path in paths:
-                import_string(path)(options["began"])
+            for entry in entries:
+                hooks.resolve(entry)(options["began"])
             remains = self._scrub() if options["step"] == "after" else []
         except (NotErased, Error, sqlite3.Error, OSError) as error:
             raise CommandError(" ".join(str(error).split())) from error
