@@ -22,7 +22,7 @@ from typing import Annotated, NotRequired, TypedDict
 from servicekit.envelope import EventType
 
 from board_events.decision import Decided
-from board_events.fields import PostTexts
+from board_events.fields import PostAttributes, PostTexts
 from board_events.topics import ARTICLE_TOPIC
 from board_events.values import Count, Id, Rules, Time, Version
 
@@ -41,7 +41,7 @@ Audience = Annotated[
 ]
 
 
-class Written(PostTexts):
+class Written(PostTexts, PostAttributes):
     """The whole article, after it was created, edited, moved or shown again."""
 
     article_id: Id

@@ -4,8 +4,9 @@ Code that handles everything a person wrote loops over the tuples at the end of 
 erasing, exporting, indexing and listing. The events inherit the texts. Models, serializers, forms and templates name each field
 themselves, and the `test_fields.py` of each package fails when one of them lacks a field. docs/add-a-field.md has the steps.
 
-A "text" is a field that the author writes. A new one must be `NotRequired`, because older events, and the responses of a service
-that is not upgraded yet, lack it. A missing text means the same as an empty one.
+A "text" is a field that the author writes. An "attribute" is any other value that the author of a post chooses, such as a list or
+a flag (docs/add-tags.md). Attributes are optional, and a new text must be `NotRequired`, because older events, and the responses
+of a service that is not upgraded yet, lack them. A missing one means the same as an empty one.
 """
 
 from collections.abc import Mapping
@@ -28,7 +29,11 @@ class PostTexts(PostHeadings):
     content: Annotated[str, Rules(max_length=65_536)]
 
 
-class PostSummary(PostHeadings):
+class PostAttributes(TypedDict, total=False):
+    """What the author of a post chooses besides the texts and the poll."""
+
+
+class PostSummary(PostHeadings, PostAttributes):
     """What every response about a post has, also in a list. Ids are decimal strings, and times are RFC 3339 in UTC."""
 
     id: str
@@ -76,6 +81,7 @@ class Comment(CommentTexts):
 
 POST_HEADINGS = tuple(PostHeadings.__annotations__)
 POST_TEXTS = tuple(PostTexts.__annotations__)
+POST_ATTRIBUTES = tuple(PostAttributes.__annotations__)
 COMMENT_TEXTS = tuple(CommentTexts.__annotations__)
 # The `NotRequired` texts, if any. Each read model adds the length of these tuples to its format version (`SHAPE`), so a new text
 # makes it rebuild from Kafka. That version only grows, because a field is never removed.
@@ -90,6 +96,18 @@ def post_texts(values: Mapping[str, Any]) -> PostTexts:
     """
     texts = {name: values[name] for name in POST_TEXTS if name not in OPTIONAL_POST_TEXTS or values.get(name)}
     return cast("PostTexts", texts)
+
+
+def post_attributes(values: Mapping[str, Any]) -> PostAttributes:
+    """Pick the attributes of a post from `values`, in the form that events have.
+
+    One that is missing or empty (None, False, 0, "" or []) is left out. An id, whose name ends with `_id`, becomes a string.
+    """
+    attributes = {}
+    for name in POST_ATTRIBUTES:
+        if value := values.get(name):
+            attributes[name] = str(value) if name.endswith("_id") else value
+    return cast("PostAttributes", attributes)
 
 
 def poll_text(poll: Poll | None) -> str:

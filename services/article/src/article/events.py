@@ -6,7 +6,7 @@ of the moderation log.
 """
 
 from board_events import article as types
-from board_events.fields import poll_text, post_texts
+from board_events.fields import poll_text, post_attributes, post_texts
 from board_rules.decisions.models import Decision
 from board_rules.reading.policy import EVERYBODY
 from servicekit.envelope import format_time
@@ -44,7 +44,8 @@ def _written(article: Article, reading: str) -> types.Written:
         data["poll_text"] = poll_text(article.poll)
     if reading != EVERYBODY:
         data["reading"] = reading
-    return {**data, **post_texts(vars(article))}  # This adds any optional texts that `board_events.fields` declares.
+    # This adds any optional texts and attributes that `board_events.fields` declares.
+    return {**data, **post_texts(vars(article)), **post_attributes(vars(article))}
 
 
 def deleted(article: Article | Tombstone) -> NewEvent:

@@ -9,8 +9,9 @@ versions, and their events are in the outbox in that order.
 """
 
 from types import EllipsisType
+from typing import Any
 
-from board_events.fields import POST_TEXTS, Poll, post_texts
+from board_events.fields import POST_ATTRIBUTES, POST_TEXTS, Poll, post_attributes, post_texts
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
@@ -74,21 +75,23 @@ def article_create(
     by: Caller,
     request_key: str | None = None,
     poll: Poll | None = None,
-    **optional_texts: str,
+    **optional_fields: Any,
 ) -> Article:
     """Create an article, and publish `article.created`.
 
     `request_key` is the request's Idempotency-Key. If the caller has sent it before and that request's article still exists, that
-    article is returned and nothing is written. `optional_texts` are any further texts that `board_events.fields` declares.
+    article is returned and nothing is written. `optional_fields` are any further texts and attributes of `board_events.fields`.
 
     Raises FieldConflict if there is no such board or the key was used for another article, PermissionDenied if the board is for
     staff only, and Throttled if the caller has reached a posting limit.
     """
-    texts = post_texts({"title": title, "content": content, **_require_declared(optional_texts)})
+    _require_declared(optional_fields)
+    texts = post_texts({"title": title, "content": content, **optional_fields})
+    attributes = post_attributes(optional_fields)
     article_id = next_id()
     time = now()
     with unit_of_work():
-        request_data = (board_id, *texts.values(), *(poll or {}).values())
+        request_data = (board_id, *texts.values(), *(poll or {}).values(), *attributes.items())
         earlier_article = claim(request_key, caller_id=by.id, new_id=article_id, given=request_data, find=article_find)
         if earlier_article is not None:  # An earlier request with this key has created the article.
             return earlier_article
@@ -101,7 +104,7 @@ def article_create(
         polls.require_allowed(None, poll)
         limits.count(by, "posts")  # The rate limit.
         article = Article.objects.create(
-            id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, poll=poll, **texts
+            id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, poll=poll, **texts, **attributes
         )
         reading = scope.policy.audience_of_board(board_id)
         publish(events.created(article, reading), time=time)
@@ -116,16 +119,17 @@ def article_update(
     content: str | None = None,
     version: int | None = None,
     poll: Poll | EllipsisType | None = ...,
-    **optional_texts: str,
+    **optional_fields: Any,
 ) -> Article:
     """Replace the texts and the poll if they are given, and publish the article's new state. None removes the poll.
 
-    `version` is the version that the author was editing; without it the last edit wins. `optional_texts` are any further texts
-    that `board_events.fields` declares.
+    `version` is the version that the author was editing; without it the last edit wins. `optional_fields` are any further texts
+    and attributes of `board_events.fields`.
 
     Raises NotFound if there is no such article, PermissionDenied if the caller is not its author, ArticleLocked if staff have
     locked it and the author is not staff, and VersionChanged if `version` is not the current one.
     """
+    _require_declared(optional_fields)
     with unit_of_work():
         article = article_for_update(article_id)
         audiences.require_readable(article, by)
@@ -138,9 +142,9 @@ def article_update(
         if poll is not ...:
             polls.require_allowed(article.poll, poll, has_votes=article.count_voters() > 0)
             article.poll = poll
-        for name, text in {"title": title, "content": content, **_require_declared(optional_texts)}.items():
-            if text is not None:
-                setattr(article, name, text)
+        for name, value in {"title": title, "content": content, **optional_fields}.items():
+            if value is not None or name in POST_ATTRIBUTES:  # None leaves a text as it is, but clears an attribute.
+                setattr(article, name, value)
         article.version += 1
         article.modified_at = now()
         article.save()
@@ -149,11 +153,11 @@ def article_update(
     return article
 
 
-def _require_declared(texts: dict[str, str]) -> dict[str, str]:
-    """Return the texts. Raises TypeError for an undeclared name, which would otherwise be dropped without a word."""
-    if unknown := texts.keys() - set(POST_TEXTS):
-        raise TypeError(f"{', '.join(sorted(unknown))}: not a text of a post; declare it in board_events.fields")
-    return texts
+def _require_declared(fields: dict[str, Any]) -> None:
+    """Raise TypeError for an undeclared name, which would otherwise be dropped without a word."""
+    if unknown := fields.keys() - {*POST_TEXTS, *POST_ATTRIBUTES}:
+        names = ", ".join(sorted(unknown))
+        raise TypeError(f"{names}: not a text of a post, nor an attribute; declare it in libs/events/src/board_events/fields.py")
 
 
 def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
@@ -173,7 +177,7 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
 
 
 def article_empty(*, article_id: int, by: Caller) -> None:
-    """Erase the texts and the poll of an article and unpin it, but keep the row, so that other people's comments stay readable.
+    """Erase an article's texts, attributes and poll, and unpin it. The row stays, so that other people's comments stay readable.
 
     The author may do this even while the article is locked or hidden. A second call changes nothing. Raises NotFound if there is
     no such article, and PermissionDenied if the caller is not its author.
@@ -183,12 +187,12 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         if article.writer_id != by.id:
             audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author may empty an article")
-        empty_texts = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE, "poll": None}
+        empty_values = _empty_values()
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
-        if all(getattr(article, name) == text for name, text in empty_texts.items()):
+        if all(getattr(article, name) == value for name, value in empty_values.items()):
             return
-        for name, text in empty_texts.items():
-            setattr(article, name, text)
+        for name, value in empty_values.items():
+            setattr(article, name, value)
         article.modified_at = now()
         article.version += 1
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
@@ -198,6 +202,13 @@ def article_empty(*, article_id: int, by: Caller) -> None:
             article.moderation_version += 1
             publish(events.moderated(article), time=now())
         article.save()
+
+
+def _empty_values() -> dict[str, Any]:
+    """Return what an emptied article has in place of everything that its author wrote or chose."""
+    new_article = Article()
+    attributes = {name: getattr(new_article, name) for name in POST_ATTRIBUTES}
+    return dict.fromkeys(POST_TEXTS, "") | attributes | {"title": EMPTY_TITLE, "poll": None}
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:

@@ -7,12 +7,14 @@ A document consists of parts, and each part has a version of its own:
 
 from typing import Literal, TypedDict
 
+from board_events.fields import PostAttributes
+
 
 class Part(TypedDict):
     version: int
 
 
-class Content(Part, total=False):
+class Content(Part, PostAttributes, total=False):
     """What lists show of an article. Besides the title, it has any other heading that `board_events.fields` declares.
 
     A deleted or hidden article has a tombstone here: only `version`, `board_id` and `deleted`.

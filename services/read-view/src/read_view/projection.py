@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, cast, final
 
 from board_events.article import Moderated, Written
-from board_events.fields import OPTIONAL_POST_TEXTS, POST_HEADINGS, Post, PostSummary
+from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES, POST_HEADINGS, Post, PostSummary, post_attributes
 from board_rules.excerpts import excerpt, first_picture
 from servicekit.consuming import Change
 from servicekit.consuming.comparing import OwnerResponses
@@ -22,8 +22,8 @@ from servicekit.ids import is_imported
 from read_view.documents import Content, Counter, Document, Moderation, Part, PartName, Text, Writer
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
-# when you change the parts or the indexes, or add a handler; a new optional text field of articles raises the sum by itself.
-SHAPE = 9 + len(OPTIONAL_POST_TEXTS)
+# when you change the parts or the indexes, or add a handler; a new text or attribute of articles raises the sum by itself.
+SHAPE = 9 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
 ARTICLE, USER = "article", "user"
 # The names of some parts of a `Document`.
 TEXT: Final = "text"
@@ -82,9 +82,9 @@ def take_article(document: Document | None, article_id: str, article: Written | 
 
 
 def _content_fields(source: Mapping[str, Any]) -> dict[str, Any]:
-    """Pick CONTENT_FIELDS. An optional text is empty where an event, a response or an older document does not have it."""
+    """Pick CONTENT_FIELDS and the attributes from an event, a response or a document. A missing optional text becomes empty."""
     fields = {name: source.get(name, "") if name in OPTIONAL_POST_TEXTS else source[name] for name in CONTENT_FIELDS}
-    return fields | {"has_poll": source.get("has_poll", False)}
+    return fields | {"has_poll": source.get("has_poll", False), **post_attributes(source)}
 
 
 def take_likes(document: Document | None, count: int, version: int) -> Document:

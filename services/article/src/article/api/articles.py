@@ -8,7 +8,7 @@ A list fetches one row more than its page, from which `page` derives the next cu
 
 from typing import Any
 
-from board_events.fields import POST_TEXTS
+from board_events.fields import POST_ATTRIBUTES, POST_TEXTS
 from board_rules.decisions.api import ReasonInput
 from board_rules.excerpts import excerpt
 from board_rules.posting import limits
@@ -33,7 +33,7 @@ from article import selectors, services, withdrawing
 from article.api.polls import PollFields
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
 
-EDITABLE = (*POST_TEXTS, "poll")
+EDITABLE = (*POST_TEXTS, *POST_ATTRIBUTES, "poll")
 PAGE_MAX = 1000  # A page by number costs as much as the ids of all pages before it. A cursor has no such cost.
 
 

@@ -7,13 +7,14 @@ The rows and events are the same as if the articles had been written here at tho
 from collections.abc import Iterable
 from typing import Any
 
-from board_events.fields import OPTIONAL_POST_TEXTS
+from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES
 from rest_framework import serializers
 from servicekit.ids import is_imported
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
 
 from article import audiences, events
+from article.api.articles import ArticleCreateInput
 from article.models import CONTENT_MAX, TITLE_MAX, Article, Like, Tombstone
 
 
@@ -34,10 +35,11 @@ class ArticleInput(serializers.Serializer[Any]):
     likes = LikeInput(many=True, required=False)
 
     def get_fields(self) -> dict[str, Any]:
-        """Also accept the optional texts of a post, each up to the length of its column."""
+        """Also accept the optional texts of a post, each up to the length of its column, and its attributes as the API does."""
         limits = {name: getattr(Article._meta.get_field(name), "max_length", None) for name in OPTIONAL_POST_TEXTS}
         texts = {name: serializers.CharField(max_length=size, allow_blank=True, required=False) for name, size in limits.items()}
-        return super().get_fields() | texts
+        attributes = {name: ArticleCreateInput().get_fields()[name] for name in POST_ATTRIBUTES}
+        return super().get_fields() | texts | attributes
 
 
 def articles_import(records: Iterable[dict[str, Any]]) -> int:

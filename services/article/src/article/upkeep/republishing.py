@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any
 
 from board_events import article as types
-from board_events.fields import POST_TEXTS
+from board_events.fields import POST_ATTRIBUTES, POST_TEXTS
 from board_rules.reading.policy import Policy
 from servicekit.upkeep.republishing.tables import (
     Count,
@@ -53,7 +53,7 @@ class Articles(Table):
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
         # `poll_text` is left out, because older events lack it. Every edit of a poll changes `modified_at`.
-        values = [data.get(name) for name in ("board_id", *POST_TEXTS, "has_poll", "modified_at", "reason")]
+        values = [data.get(name) for name in ("board_id", *POST_TEXTS, *POST_ATTRIBUTES, "has_poll", "modified_at", "reason")]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else values, keep)

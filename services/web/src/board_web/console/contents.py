@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from board_events import article as article_types
 from board_events import comment as comment_types
-from board_events.fields import COMMENT_TEXTS, POST_TEXTS, poll_text
+from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_TEXTS, poll_text
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable
@@ -31,7 +31,8 @@ BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
 
 _POLL = ("has_poll", "poll_text")
-_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version", "reading", *_POLL)
+_BY_AUTHOR = (*POST_TEXTS, *POST_ATTRIBUTES)
+_ARTICLE = ("article_id", "board_id", *_BY_AUTHOR, "writer_id", "created_at", "modified_at", "version", "reading", *_POLL)
 _LIKES = ("article_id", "like_count", "like_version")
 _COUNTS = ("comment_count", "comment_version")
 # Type -> the fields of its data that everybody may read.
@@ -48,7 +49,7 @@ PUBLIC: Mapping[str, tuple[str, ...]] = {
     comment_types.COUNTED: ("article_id", *_COUNTS),
 }
 # The fields that users write. An event is public only while they equal the current text on the board.
-WRITTEN = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
+WRITTEN = tuple(dict.fromkeys(_BY_AUTHOR + COMMENT_TEXTS))
 
 
 @dataclass(frozen=True)

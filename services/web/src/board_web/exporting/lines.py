@@ -30,7 +30,7 @@ class BoardLines:
             yield line | {"title": EMPTY_TITLE, "text": ""}
             return
         linked = self._files.link(post.content, post.id)
-        post_line = line | {"title": post.title, "text": linked.text, "files": linked.paths}
+        post_line = line | {"title": post.title, "text": linked.text, "files": linked.paths} | post.optional
         if post.poll is None:
             yield post_line
             return
@@ -50,7 +50,7 @@ class BoardLines:
         if comment.writer_id is None or people.has_left(comment.writer_id):
             return line | {"author": NOBODY, "text": "*This comment was deleted.*"}
         linked = self._files.link(comment.content, comment.article_id)
-        return line | self._author_fields(comment.writer_id) | {"text": linked.text, "files": linked.paths}
+        return line | self._author_fields(comment.writer_id) | {"text": linked.text, "files": linked.paths} | comment.optional
 
     def _common_fields(self, text: Post | Comment) -> Line:
         kind = "post" if isinstance(text, Post) else "comment"  # Two services make the ids, so a number alone may repeat.

@@ -3,9 +3,10 @@
 import json
 import sqlite3
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
+from board_web.importing import optional_fields
 from board_web.pictures.models import Picture
 from board_web.pictures.uses import ids_in
 
@@ -38,6 +39,7 @@ class Post:
     title: str
     content: str
     poll: dict[str, Any] | None  # As the article service's API gives it, with the results.
+    optional: dict[str, Any] = field(default_factory=dict)  # See `importing.optional_fields`.
 
 
 @dataclass(frozen=True)
@@ -49,6 +51,7 @@ class Comment:
     writer_id: int | None = None  # None if the comment is deleted or hidden.
     content: str = ""
     is_hidden: bool = False
+    optional: dict[str, Any] = field(default_factory=dict)
 
 
 class Spool:
@@ -69,10 +72,12 @@ class Spool:
         elif kind == "hidden post":
             self.hidden_count += 1
         elif kind == "post":
+            fields["optional"] = {name: fields.pop(name) for name in optional_fields.OF_POSTS if name in fields}
             post = Post(**fields)
             self._database.execute("INSERT INTO post VALUES (?, ?, ?)", (post.id, post.board_id, json.dumps(fields)))
             self._add_links(post, post.id)
         else:
+            fields["optional"] = {name: fields.pop(name) for name in optional_fields.OF_COMMENTS if name in fields}
             comment = Comment(**fields)
             self._database.execute("INSERT INTO comment VALUES (?, ?)", (comment.article_id, json.dumps(fields)))
             self._add_links(comment, comment.article_id)

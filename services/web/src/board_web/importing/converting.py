@@ -177,7 +177,7 @@ class Converter:
         return self._dry_run_files[sender]
 
     def _texts(self, placement: Placement, spooled: Spooled, store: FileStore) -> Record:
-        """Return the content, and a post's title. This stores the message's files, and reports what is missing."""
+        """Return the content, any optional fields, and a post's title. This stores the files, and reports what is missing."""
         message = spooled.message
         is_post = placement.entry.text_id == placement.entry.article_id
         heading = "" if is_post and len(placement.title) <= TITLE_MAX else placement.title
@@ -201,9 +201,10 @@ class Converter:
 
         if not content and not (is_post and message.is_verbatim):
             content = PLACEHOLDER
+        optional = {name: hide_addresses(value) if isinstance(value, str) else value for name, value in message.optional.items()}
         if is_post:
-            return {"title": placement.title[:TITLE_MAX].strip() or PLACEHOLDER, "content": content}
-        return {"content": content}
+            return {"title": placement.title[:TITLE_MAX].strip() or PLACEHOLDER, "content": content, **optional}
+        return {"content": content, **optional}
 
     def _without_footers(self, markdown: str) -> str:
         rest = self._footers.remove(markdown)

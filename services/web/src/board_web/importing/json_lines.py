@@ -13,7 +13,7 @@ from rest_framework import serializers
 from servicekit.outbox.publishing import now
 
 from board_web import picture_sizes
-from board_web.importing import mail
+from board_web.importing import mail, optional_fields
 from board_web.importing.message import Message
 
 _LINK_DESTINATION = re.compile(
@@ -60,6 +60,7 @@ def parse(raw: bytes, directory: Path) -> Message:
     if not form.is_valid():
         raise ValueError(json.dumps(form.errors))
     line = form.validated_data
+    optional = optional_fields.of_line(given)
     message = Message(
         id=line["id"],
         references=[line["parent"]] if line["parent"] else [],
@@ -70,11 +71,12 @@ def parse(raw: bytes, directory: Path) -> Message:
         subject=line["title"],
         text=line["text"],
         files=[],
-        problems=[f"the field {name!r} is unknown" for name in given if name not in form.fields],
+        problems=[f"the field {name!r} is unknown" for name in given if name not in form.fields and name not in optional],
         is_markdown=line["markdown"],
         is_mail=False,
         is_verbatim=line["verbatim"],
         readers=line["readers"],
+        optional=optional,
     )
     positions = _add_files(message, line["files"], directory)
     if message.is_markdown:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
+from typing import Any
 
 from board_web.importing.addresses import AT, ATEXT, HOST, address_of, without_addresses
 from board_web.importing.escaping import markdown_of
@@ -30,3 +31,4 @@ class Message:
     is_verbatim: bool = False  # The title and the text stay exactly as they are, with any addresses in them.
     readers: str = ""  # Who could read it on the board that exported it.
     address_key: str = ""  # The digest of the address, from a board that knew no more of this author.
+    optional: dict[str, Any] = field(default_factory=dict)  # See `optional_fields`.

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from itertools import chain
 from typing import IO, Any
 
-from board_events.fields import COMMENT_TEXTS, OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS, POST_TEXTS
+from board_events.fields import COMMENT_TEXTS, OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS, POST_TEXTS, post_attributes
 from django.conf import settings
 from django.core.files.storage import default_storage
 from django.http import FileResponse
@@ -84,7 +84,7 @@ def response_with(user: User, file: IO[bytes]) -> FileResponse:
 def _pieces(user: User) -> Iterator[bytes]:
     """Yield the JSON object item by item, so that a large account is never in memory at once."""
     lists = {
-        "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
+        "posts": _posts(user),
         "comments": _fields(writings.comments(user), COMMENT),
         "likes": _fields(writings.likes(user), LIKE),
         "votes": chain.from_iterable(writings.votes(user)),
@@ -149,10 +149,19 @@ def _json(item: Json, *, depth: int) -> str:
     return json.dumps(item, ensure_ascii=False, indent=2).replace("\n", "\n" + "  " * depth)
 
 
+def _posts(user: User) -> Iterator[Json]:
+    for post in chain.from_iterable(writings.articles(user)):
+        yield {**_pick(post, POST), **post_attributes(post), "board": _slug(post["board_id"])}
+
+
 def _fields(pages: Iterable[Iterable[Mapping[str, Any]]], names: tuple[str, ...]) -> Iterator[Json]:
-    """Pick these fields of every item. Optional text fields, which an older release of a service omits, default to empty."""
+    return (_pick(item, names) for item in chain.from_iterable(pages))
+
+
+def _pick(item: Mapping[str, Any], names: tuple[str, ...]) -> Json:
+    """Pick these fields of an item. Optional text fields, which an older release of a service omits, default to empty."""
     defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
-    return ({name: item[name] if name in item else defaults[name] for name in names} for item in chain.from_iterable(pages))
+    return {name: item[name] if name in item else defaults[name] for name in names}
 
 
 def _slug(board_id: str) -> str | None:

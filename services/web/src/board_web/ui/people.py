@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, cast
 
-from board_events.fields import COMMENT_TEXTS, OPTIONAL_POST_TEXTS
+from board_events.fields import COMMENT_TEXTS, OPTIONAL_POST_TEXTS, POST_ATTRIBUTES
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext as _
@@ -44,6 +44,8 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
 def _blank_out(item: dict[str, Any]) -> None:
     item |= {"writer": _("former member"), "content": "", "excerpt": "", "picture": None}
     item |= dict.fromkeys(OPTIONAL_POST_TEXTS + COMMENT_TEXTS, "")
+    for name in POST_ATTRIBUTES:
+        item.pop(name, None)
     if "title" in item:
         item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
     else:

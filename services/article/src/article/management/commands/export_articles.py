@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from board_events.fields import post_attributes, post_texts
 from servicekit.upkeep.exporting import ROWS_IN_MEMORY, ExportCommand
 
 from article import audiences, polls
@@ -29,7 +30,7 @@ def _record(article: Article) -> dict[str, Any]:
         "board_id": article.board_id,
         "writer_id": article.writer_id,
         "created_at": article.created_at.isoformat(),
-        "title": article.title,
-        "content": article.content,
+        **post_texts(vars(article)),
+        **post_attributes(vars(article)),
         "poll": polls.results(article, reader_id=None) if article.has_poll else None,
     }

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from board_events.fields import comment_texts
 from servicekit.upkeep.exporting import ROWS_IN_MEMORY, ExportCommand
 
 from comment.models import Comment
@@ -28,4 +29,4 @@ def _record(comment: Comment) -> dict[str, Any]:
         return place
     if comment.hidden_reason:
         return place | {"is_hidden": True}
-    return place | {"writer_id": comment.writer_id, "content": comment.content}
+    return place | {"writer_id": comment.writer_id, **comment_texts(vars(comment))}
