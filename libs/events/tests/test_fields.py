@@ -19,13 +19,20 @@ def test_the_schema_has_every_text(event_type: str) -> None:
     schema, declared = catalog.schema(event_type, version), TEXTS[event_type]
     # Ids and times have a pattern.
     texts = {name for name, field in schema["properties"].items() if field.get("type") == "string" and "pattern" not in field}
-    texts.discard("poll_text")  # It is derived from the field `poll`.
+    texts -= {"poll_text", *fields.POST_ATTRIBUTES}  # The former is derived from the field `poll`.
     assert texts == set(declared.__annotations__), f"declare the texts of {event_type} in fields.py, so that they are erased too"
     assert texts - set(schema["required"]) == declared.__optional_keys__, "declare a new text as NotRequired in fields.py"
 
 
 def test_an_optional_text_of_a_post_is_a_heading() -> None:
     assert set(fields.OPTIONAL_POST_TEXTS) <= set(fields.POST_HEADINGS), "read-view has only the headings and the content"
+
+
+def test_an_empty_attribute_is_left_out_and_an_id_becomes_a_string(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fields, "POST_ATTRIBUTES", ("moods", "is_urgent", "stars", "place_id"))
+    assert fields.post_attributes({"id": 1, "moods": [], "is_urgent": False, "stars": 0, "place_id": None}) == {}
+    chosen = {"moods": ["calm"], "is_urgent": True, "stars": 3}
+    assert fields.post_attributes(chosen | {"id": 1, "place_id": 7}) == chosen | {"place_id": "7"}
 
 
 def test_an_empty_optional_text_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,11 +2,16 @@
 
 These tests fail at each step that is missing when a field is added (docs/add-a-field.md). A post is an `Article`. `Post` and
 `PostSummary` declare its fields in full and in lists. POST_TEXTS are the text fields that an author writes, and POST_HEADINGS are
-the short ones among them, such as the title.
+the short ones among them, such as the title. POST_ATTRIBUTES are the other values that an author chooses (docs/add-tags.md).
+
+A field that is declared there is erased, exported, imported and compared. Any other new field fails the tests at the end of this
+file, until it is handled by hand or listed below as an exception.
 """
 
+from itertools import count
 from typing import Any
 
+import field_decisions
 import pytest
 from article import events, services
 from article.api import articles
@@ -15,15 +20,36 @@ from article.upkeep.importing import articles_import
 from article.upkeep.republishing import Articles
 from board_events import article as types
 from board_events.catalog import CATALOG
-from board_events.fields import POST_HEADINGS, POST_TEXTS, Post, PostSummary
+from board_events.fields import POST_ATTRIBUTES, POST_HEADINGS, POST_TEXTS, Post, PostSummary
 from django.db.migrations.loader import MigrationLoader
 from service_suite import client_of
 from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import now
 from servicekit.rest.identity import Caller
 
 JSON = "application/json"
 TEXTS = {name: f"the {name}" for name in POST_TEXTS}
+
+# The author does not choose these, or they say which post it is. They stay in an emptied post, and an import need not copy them.
+SET_BY_THE_BOARD = {
+    *("id", "board_id", "writer_id", "created_at", "modified_at", "version", "hidden_reason"),
+    *("locked", "pinned", "moderation_version", "like_count", "like_version", "vote_version", "Like"),
+}
+# Tests of their own show what erasure and export do with these (test_polls.py, test_exporting.py).
+TESTED_ELSEWHERE = {"Vote", "AnonymizedVotes"}
+KEPT_WHEN_EMPTIED: set[str] = set()
+NOT_EXPORTED: set[str] = set()
+NOT_IMPORTED = {"poll"}  # The archive has its results as a table in the content.
+NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
+NOT_STORED = {"article_id", "has_poll", "poll_text", "reading"}  # The API and the events derive these from stored fields.
+# A valid value for each field whose type alone does not suggest one.
+EXAMPLES = {"poll": {"question": "Go?", "options": ["yes", "no"], "multiple": False, "names_shown": False, "closes_at": None}}
+
+DECLARE = "declare it in PostAttributes (or a text in PostHeadings) in libs/events/src/board_events/fields.py"
+HERE = "in services/article/tests/test_fields.py"
+on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+article_ids = count(1)
 
 
 def texts_in(found: dict[str, Any]) -> dict[str, Any]:
@@ -36,21 +62,32 @@ def last_event() -> dict[str, Any]:
 
 
 def test_the_model_has_every_field() -> None:
-    assert {field.attname for field in Article._meta.fields} | {"has_poll"} == set(Post.__annotations__), (
-        "models.py and fields.py differ"
+    undeclared = {field.attname for field in Article._meta.fields} - set(Post.__annotations__)
+    assert not undeclared, f"if the author chooses {undeclared}, {DECLARE}; otherwise declare it in Post there"
+    event_fields = CATALOG[types.CREATED].schema(max(CATALOG[types.CREATED].versions))["properties"]
+    inputs = {*articles.ArticleCreateInput().fields, *articles.ArticleUpdateInput().fields}
+    missing = {*Post.__annotations__, *event_fields, *inputs} - field_decisions.stored_names(Article) - NOT_STORED
+    assert not missing, (
+        f"add {missing} to Article in services/article/src/article/models.py, or if it is derived, to NOT_STORED {HERE}"
     )
+
+
+def test_an_attribute_is_empty_by_default() -> None:
+    """Events and exports leave out an empty attribute, so any other default would replace it in an import."""
+    assert [name for name in POST_ATTRIBUTES if getattr(Article(), name)] == [], "change the default in article's models.py"
 
 
 def test_the_migrations_have_every_text() -> None:
     migrated = MigrationLoader(None).project_state().models["article", "article"].fields
-    assert set(POST_TEXTS) <= set(migrated), "run manage.py makemigrations"
+    assert {field.name for field in Article._meta.fields} <= set(migrated), "run ./board makemigrations article"
 
 
 def test_the_serializers_have_every_field() -> None:
-    assert set(articles.ArticleOutput().fields) == set(Post.__annotations__), "the API and fields.py differ"
-    assert set(articles.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, "the API and fields.py differ"
+    differ = "services/article/src/article/api/articles.py and libs/events/src/board_events/fields.py differ"
+    assert set(articles.ArticleOutput().fields) == set(Post.__annotations__), differ
+    assert set(articles.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, differ
     for serializer in (articles.ArticleCreateInput, articles.ArticleUpdateInput):
-        assert set(POST_TEXTS) <= set(serializer().fields), f"{serializer.__name__} in api/articles.py lacks a text"
+        assert {*POST_TEXTS, *POST_ATTRIBUTES} <= set(serializer().fields), f"{serializer.__name__} lacks a field: {differ}"
 
 
 def test_the_api_the_table_and_the_events_allow_the_same_lengths() -> None:
@@ -87,3 +124,57 @@ def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> No
 def test_undeclared_text_field_raises_type_error() -> None:
     with pytest.raises(TypeError, match="mood: not a text of a post"):
         services.article_create(board_id=1, title="t", content="c", by=Caller(1, "writer"), mood="calm")
+
+
+def chosen_by_the_author() -> set[str]:
+    return field_decisions.stored_names(Article) - SET_BY_THE_BOARD - TESTED_ELSEWHERE
+
+
+def new_article() -> Article:
+    return Article.objects.create(id=next(article_ids), board_id=1, writer_id=5, created_at=now(), modified_at=now(), **TEXTS)
+
+
+def advice(problem: str, file: str, exceptions: str) -> str:
+    return (
+        f"{problem}. If the author chooses the field, {DECLARE}, or handle it by hand in services/article/src/article/{file}. "
+        f"Otherwise add it to SET_BY_THE_BOARD, {exceptions} or TESTED_ELSEWHERE {HERE}."
+    )
+
+
+@on_sqlite
+def test_every_field_is_erased_or_kept_on_purpose(database: Any) -> None:
+    def erase(article: Article) -> None:
+        assert client_of(5).delete(f"/v1/articles/{article.id}/text").status_code == 204
+
+    kept = field_decisions.not_erased(chosen_by_the_author() - KEPT_WHEN_EMPTIED, new_article, erase, EXAMPLES)
+    assert not kept, advice(f"An emptied post keeps {kept}", "services.py (article_empty)", "KEPT_WHEN_EMPTIED")
+
+
+@on_sqlite
+def test_every_field_is_exported_or_left_out_on_purpose(database: Any) -> None:
+    lost = field_decisions.not_exported(chosen_by_the_author() - NOT_EXPORTED, new_article, "export_articles", EXAMPLES)
+    file = "management/commands/export_articles.py, and in web's exporting/spool.py and lines.py"
+    assert not lost, advice(f"./board export leaves out {lost}", file, "NOT_EXPORTED")
+
+
+@on_sqlite
+def test_every_exported_field_is_imported_or_left_out_on_purpose(database: Any) -> None:
+    def take(record: dict[str, Any]) -> Article:
+        new_id = next(article_ids)
+        articles_import([record | {"id": new_id}])
+        return Article.objects.get(id=new_id)
+
+    names = chosen_by_the_author() - NOT_EXPORTED - NOT_IMPORTED
+    lost = field_decisions.not_imported(names, new_article, "export_articles", take, EXAMPLES)
+    file = "upkeep/importing.py, and in web's importing/json_lines.py and converting.py"
+    assert not lost, advice(f"./board import leaves out {lost}", file, "NOT_IMPORTED")
+
+
+@on_sqlite
+def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
+    fields = {name: field for name, field in articles.ArticleCreateInput().fields.items() if name not in NOT_COMPARED}
+    ignored = field_decisions.not_compared(fields, client_of(5), "/v1/articles", {"board_id": "1", **TEXTS}, EXAMPLES)
+    assert not ignored, (
+        f"A repeated Idempotency-Key returns the first post although {ignored} differs. Either {DECLARE}, or add it to "
+        f"request_data in services/article/src/article/services.py, or to NOT_COMPARED {HERE}."
+    )

@@ -7,17 +7,18 @@
 
 from dataclasses import replace
 
-from board_events.fields import POST_HEADINGS, PostSummary
+from board_events.fields import POST_ATTRIBUTES, POST_HEADINGS, PostSummary
 from event_histories import BEGIN, History
 from read_view import api, consumers, projection
 
 
 def test_a_list_has_every_field() -> None:
-    created, headings = History("100", "1").create(BEGIN), {name: f"the {name}" for name in POST_HEADINGS}
-    summary = projection.summary("100", consumers.written({}, replace(created, data=created.data | headings)), None)
-    assert set(PostSummary.__annotations__) <= set(summary), "summary() in projection.py lacks a field"
-    assert {name: summary[name] for name in POST_HEADINGS} == headings
+    created = History("100", "1").create(BEGIN)
+    chosen = {name: f"the {name}" for name in (*POST_HEADINGS, *POST_ATTRIBUTES)}
+    summary = projection.summary("100", consumers.written({}, replace(created, data=created.data | chosen)), None)
+    assert set(PostSummary.__annotations__) <= set(summary), "summary() in read-view's projection.py lacks a field"
+    assert {name: summary[name] for name in chosen} == chosen
 
 
 def test_the_serializer_describes_every_field() -> None:
-    assert set(PostSummary.__annotations__) <= set(api.SummaryOutput().fields), "SummaryOutput in api.py lacks a field"
+    assert set(PostSummary.__annotations__) <= set(api.SummaryOutput().fields), "add it to SummaryOutput in read-view's api.py"

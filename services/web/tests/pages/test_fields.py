@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from board_events import article, comment
 from board_events.catalog import CATALOG
-from board_events.fields import COMMENT_TEXTS, POST_HEADINGS, POST_TEXTS, Comment, Post
+from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_HEADINGS, POST_TEXTS, Comment, Post
 from board_services import BoardServices
 from board_web.console import contents
 from board_web.moderation.models import ReportedText
@@ -39,13 +39,19 @@ def test_the_forms_have_every_text() -> None:
 
 def test_the_export_has_every_field_or_leaves_it_out_on_purpose() -> None:
     left_out = {"writer_id", "version", "like_version", "locked", "pinned", "moderation_version", "has_poll", "vote_version"}
-    assert set(Post.__annotations__) - set(export.POST) == left_out, "POST in personal/export.py lacks a field"
-    assert set(Comment.__annotations__) - set(export.COMMENT) == {"writer_id", "version", "depth", "deleted"}
+    advice = "in services/web/src/board_web/personal/export.py, or leave it out in services/web/tests/pages/test_fields.py"
+    assert set(Post.__annotations__) - {*export.POST, *POST_ATTRIBUTES} == left_out, f"add the new field to POST {advice}"
+    left_out = {"writer_id", "version", "depth", "deleted"}
+    assert set(Comment.__annotations__) - set(export.COMMENT) == left_out, f"add the new field to COMMENT {advice}"
 
 
 def test_the_console_knows_every_field_of_a_text() -> None:
+    """A field that PUBLIC lacks is shown only to staff, which is safe. One that users write must also be in WRITTEN."""
     for event_type in (article.CREATED, article.UPDATED, comment.CREATED, comment.UPDATED):
-        assert set(contents.PUBLIC[event_type]) == set(newest_schema(event_type)), "see PUBLIC in console/contents.py"
+        declared = set(newest_schema(event_type))
+        written = declared & {*POST_TEXTS, *POST_ATTRIBUTES, *COMMENT_TEXTS}
+        assert written <= set(contents.PUBLIC[event_type]) <= declared, "see PUBLIC in console/contents.py"
+        assert written <= set(contents.WRITTEN), "see WRITTEN in console/contents.py"
 
 
 @pytest.mark.full
