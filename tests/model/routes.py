@@ -1,4 +1,4 @@
-"""Classifies every route of every service for the model-based test, by what a GET of it must show and may show.
+"""Classifies the routes of the services for the model-based test, by what a GET of it must show and may show.
 
 No route may show a marker (the unique word in a text) that the model hides from its reader. The classes below require more than
 that, or allow more. A route may be listed again with a query.

@@ -17,6 +17,7 @@ from random import Random
 from typing import Any
 
 from board_cli.services import SERVICES
+from board_routes import list_routes
 from mail_server import MailServer, text_of
 from model import facts, routes
 from model.browser import Browser, Connections, Response
@@ -49,6 +50,7 @@ class Run:
         self.board, self._mail, self._backup_file = board, mail, directory / "backup.zip"
         self.connections, self.progress = Connections(board.urls), Progress(board)
         self.checks = Checks(Notifications(Club()), self.browser_of)
+        self.served_routes = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
         self.steps: list[str] = []
         self.counts = Counter[str]()
         self._seconds: dict[str, float] = defaultdict(float)
@@ -269,7 +271,7 @@ class Run:
         deleted = [post for post in club.posts if post.is_deleted]
         posts = club.living_posts + sample.sample(deleted, min(2, len(deleted)))
         if texts := [text for post in posts for text in (post, *post.comments)]:
-            for route in routes.CHECKED:
+            for route in sorted({*routes.CHECKED, *self.served_routes}):
                 for reader in club.readers if route in routes.LISTS else [sample.choice(club.readers)]:
                     self.checks.check_route(route, Visit(club, reader, sample.choice(texts)))
         self.wait_for_mail()

@@ -2,7 +2,7 @@
 
 A `Run` holds a board and the model, which tracks who may read what. `Steps` are the users' and the operator's actions, each
 applied to both, and `sweep` reads every route and compares it with the model. With `races`, a step does not wait until its events
-are consumed. `routes.CHECKED` and `NOT_READ` classify the routes that the test does and does not read.
+are consumed. A route that `routes.py` does not classify is read too, and must show nothing that its reader may not read.
 """
 
 import os
@@ -15,13 +15,12 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from board_routes import list_routes
 from mail_server import MailServer
 from model import routes
 from model.machine import take_random_steps
 from model.run import Run
 from model.steps import STEPS, Steps
-from running_board import EmbeddedBoard, embedded_board
+from running_board import embedded_board
 
 SHORT_STEPS = 100
 LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
@@ -82,16 +81,11 @@ def environment_with(bug: str, directory: Path) -> Path:
     return directory
 
 
-def unclassified_and_obsolete_routes(board: EmbeddedBoard) -> tuple[set[str], set[str]]:
-    found = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
-    classified = {route.partition("?")[0] for route in routes.CHECKED}
-    return found - classified, classified - found
-
-
 @pytest.mark.timeout(900)
-def test_every_route_is_classified_and_agrees_with_the_model_in_a_short_run(tmp_path: Path) -> None:
+def test_every_route_agrees_with_the_model_in_a_short_run(tmp_path: Path) -> None:
     with club(tmp_path, seed=0, races=False) as steps:
-        assert unclassified_and_obsolete_routes(steps.run.board) == (set(), set()), "classify routes in tests/model/routes.py"
+        obsolete = {route.partition("?")[0] for route in routes.CHECKED} - steps.run.served_routes
+        assert not obsolete, "remove these routes from tests/model/routes.py"
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
 
 

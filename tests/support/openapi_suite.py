@@ -1,5 +1,6 @@
 """Shared tests of a service's OpenAPI document. Each service's test_openapi.py imports the fixture and the tests."""
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -24,7 +25,7 @@ def served(urlpatterns: Sequence[Any]) -> set[tuple[str, str]]:
     for pattern in urlpatterns:
         view = getattr(pattern.callback, "view_class", None)
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
-            path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
+            path = "/" + re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", str(pattern.pattern))
             found |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
     return found
 

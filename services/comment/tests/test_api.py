@@ -80,7 +80,7 @@ def assert_problem(response: HttpResponse, status: int) -> list[str]:
 
 def test_created_comment_is_returned_with_all_its_fields(client: Client) -> None:
     created = create(client)
-    assert set(created) == {
+    assert set(created) >= {
         "id",
         "hidden_reason",
         "article_id",

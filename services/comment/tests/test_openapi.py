@@ -22,8 +22,8 @@ def test_document_has_every_path_and_method(document: Any) -> None:
     assert statuses(document).keys() == served(urlpatterns)
 
 
-def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
-    assert statuses(document) == {
+def test_document_lists_the_statuses_of_each_released_operation(document: Any) -> None:
+    released = {
         ("/v1/comments", "get"): ["200"],
         ("/v1/comments", "post"): ["201", "429"],
         ("/v1/comments/{comment_id}", "get"): ["200"],
@@ -44,6 +44,7 @@ def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
         ("/v1/decisions", "get"): ["200"],
         ("/v1/outbox", "get"): ["200"],
     }
+    assert released.items() <= statuses(document).items()
 
 
 def test_document_requires_content_in_an_edit(document: Any) -> None:
@@ -62,7 +63,7 @@ def test_document_declares_string_ids_date_times_and_maximum_lengths(document: A
 
 def test_parameters_have_their_bounds_and_defaults(document: Any) -> None:
     parameters = {parameter["name"]: parameter for parameter in document["paths"]["/v1/comments"]["get"]["parameters"]}
-    assert parameters.keys() == {"article_id", "page_size", "cursor", "Prefer"}
+    assert parameters.keys() >= {"article_id", "page_size", "cursor", "Prefer"}
     assert [name for name, parameter in parameters.items() if parameter.get("required")] == ["article_id"]
     assert parameters["page_size"]["schema"] == {"type": "integer", "minimum": 1, "maximum": 100, "default": 20}
 

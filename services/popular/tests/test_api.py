@@ -10,7 +10,9 @@ import pytest
 import yaml
 from django.test import Client
 from event_histories import History
+from openapi_suite import served
 from popular import selectors
+from popular.urls import urlpatterns
 
 WEIGHTS = {"like": 3, "comment": 2, "view": 1}
 
@@ -89,5 +91,5 @@ def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> Non
 
 def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
-    assert set(paths) == {"/v1/popular", "/v1/comparison", "/v1/replays"}
+    assert set(paths) == {path for path, _ in served(urlpatterns)} >= {"/v1/popular", "/v1/comparison", "/v1/replays"}
     assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "Prefer"]

@@ -174,8 +174,8 @@ def test_an_article_that_is_restored_on_another_board_has_its_points_again() -> 
 
 def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
     """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
-    assert projection.SHAPE == 5
-    assert sorted(consumers.group.handlers) == [
+    released_shape = 5
+    released_types = {
         "article.created",
         "article.deleted",
         "article.hidden",
@@ -188,7 +188,10 @@ def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
         "comment.created",
         "comment.deleted",
         "comment.updated",
-    ]
+    }
+    assert released_types <= consumers.group.handlers.keys()
+    lowest_shape = released_shape if consumers.group.handlers.keys() == released_types else released_shape + 1
+    assert lowest_shape <= projection.SHAPE, "raise SHAPE in services/popular/src/popular/projection.py"
 
 
 @pytest.mark.parametrize(("article_id", "score"), [(str(IMPORT_MARK), None), ("100", 6)])

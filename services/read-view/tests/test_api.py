@@ -8,13 +8,14 @@ from pathlib import Path
 
 import pytest
 import yaml
-from board_events.fields import OPTIONAL_POST_TEXTS
 from django.core.management import call_command
 from django.test import Client
 from event_histories import History, joined
 from fake_owners import FakeOwners
+from openapi_suite import served
+from read_view import api, projection, results
 from read_view import owners as owners_module
-from read_view import projection, results
+from read_view.urls import urlpatterns
 from service_suite import bearer
 
 
@@ -42,8 +43,7 @@ def test_article_response_has_its_counts_and_source_headers(web: Client, feed, n
     feed.deliver(joined("5", "민지"), *written(9007199254740993).events)
     response = web.get("/v1/articles/9007199254740993")
     assert response.status_code == 200
-    assert response.json() == {
-        **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
+    released = {
         "id": "9007199254740993",
         "board_id": "1",
         "title": "고친 글",
@@ -66,6 +66,8 @@ def test_article_response_has_its_counts_and_source_headers(web: Client, feed, n
         "event": {"topic": "comment-topic", "partition": 0, "offset": 0},
         "liked": None,
     }
+    assert released.items() <= response.json().items()
+    assert response.json().keys() <= api.ArticleOutput().fields.keys(), "describe it in ArticleOutput in read-view's api.py"
     assert (response["X-Source"], response["X-Version"]) == ("projection", "2")
     assert int(response["X-Projection-Age-Ms"]) > 0
 
@@ -255,4 +257,4 @@ def test_openapi_document_is_valid_and_has_every_path(web: Client, tmp_path: Pat
     call_command("spectacular", "--validate", "--fail-on-warn", "--file", str(tmp_path / "schema.yaml"))
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     own = {"/v1/articles", "/v1/articles/{article_id}", "/v1/writers/{writer_id}/articles"}
-    assert set(paths) == {*own, "/v1/comparison", "/v1/replays"}
+    assert set(paths) == {path for path, _ in served(urlpatterns)} >= {*own, "/v1/comparison", "/v1/replays"}

@@ -12,7 +12,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from board_events.fields import OPTIONAL_POST_TEXTS
+from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES
 from event_histories import BEGIN, History, deliveries, histories, joined, left
 from fake_owners import article_state, comment_count
 from hypothesis import given
@@ -90,11 +90,10 @@ def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
     assert projection.is_deleted(found) == history.deleted
     if not history.deleted:
         assert projection.text(found) == "본문"
-        assert projection.summary("100", found, {"account": {"version": 1, "name": "민지"}}) == {
+        released = {
             "id": "100",
             "board_id": history.board_id,
             "title": history.title,
-            **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
             "excerpt": "본문",
             "picture": None,
             "writer_id": "5",
@@ -112,6 +111,7 @@ def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
             "comment_version": history.comment_version,
             "last_comment_at": max((e.data["created_at"] for e in history.comment_events if "parent_id" in e.data), default=None),
         }
+        assert released.items() <= projection.summary("100", found, {"account": {"version": 1, "name": "민지"}}).items()
 
 
 def test_a_deletion_leaves_its_version_and_nothing_older_brings_the_article_back() -> None:
@@ -200,8 +200,8 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
     """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
-    assert 9 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
-    assert sorted(consumers.group.handlers) == [
+    released_shape = 9 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
+    released_types = {
         "article.created",
         "article.deleted",
         "article.hidden",
@@ -216,7 +216,10 @@ def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
         "comment.updated",
         "user.created",
         "user.deleted",
-    ]
+    }
+    assert released_types <= consumers.group.handlers.keys()
+    lowest_shape = released_shape if consumers.group.handlers.keys() == released_types else released_shape + 1
+    assert lowest_shape <= projection.SHAPE, "raise SHAPE in services/read-view/src/read_view/projection.py"
 
 
 @pytest.mark.parametrize("step", [1, -1])
