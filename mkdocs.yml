@@ -80,6 +80,7 @@ nav:
           - docs/tours/event.ko.md
           - docs/examples.ko.md
           - docs/add-a-consumer.ko.md
+          - docs/add-tags.ko.md
   - Django:
       - Publish events: docs/outbox.md
       - Handle events: docs/inbox.md
@@ -133,6 +134,7 @@ nav:
       - Inside the broker: docs/broker.md
       - Inside the board: docs/board.md
       - Edit and debug: docs/developing.md
+      - Add tags: docs/add-tags.md
       - Add a field: docs/add-a-field.md
       - Add a consumer: docs/add-a-consumer.md
       - Contribute: CONTRIBUTING.md

@@ -18,7 +18,7 @@ from board_cli.startup.stores import make_keys
 from exercises import apply_diff, is_diff, parse_diff, start_command, steps_of
 from getting_started import PYTHON
 from running_board import COMMAND_TIMEOUT_SECONDS
-from source_copy import COPIED, SourceCopy
+from source_copy import SourceCopy
 
 GUIDE = (ROOT / PAGE).read_text("utf-8")
 
@@ -49,13 +49,6 @@ class Copy(SourceCopy):
                 apply_diff(self.root, listing)
             else:
                 self.shell(listing)
-
-    def changed_files(self) -> list[Path]:
-        files = (path for member in COPIED for path in (self.root / member).rglob("*") if path.is_file())
-        names = (path.relative_to(self.root) for path in files if path.suffix != ".pyc")
-        return [
-            name for name in names if not (ROOT / name).exists() or (ROOT / name).read_bytes() != (self.root / name).read_bytes()
-        ]
 
     def failing(self, tests: Iterable[str]) -> set[str]:
         """Run these tests of the checkout on the copy's code, one process for each package, and return those that fail."""

@@ -24,6 +24,7 @@ STEP = re.compile(
     re.MULTILINE | re.DOTALL | re.VERBOSE,
 )
 COLUMNS = {COMPOSE: "compose", PYTHON: "python"}
+NEW_FILE = "\n"  # What `parse_diff` returns as the former lines of a file that did not exist.
 PRINTED_POSTS = 10_000
 TIMEOUT_SECONDS = 120
 ACCOUNT = {"name": "learner", "password": "long enough to keep"}
@@ -56,7 +57,12 @@ def parse_diff(diff: str) -> tuple[str, str, str]:
 
 
 def apply_diff(root: Path, diff: str) -> None:
+    """Change the diff's file, or create it if the diff has only added lines."""
     name, before, after = parse_diff(diff)
+    if before == NEW_FILE:
+        assert not (root / name).exists(), diff
+        (root / name).write_text(after.removeprefix("\n"), "utf-8")
+        return
     text = (root / name).read_text("utf-8")
     assert text.count(before) == 1, diff
     (root / name).write_text(text.replace(before, after), "utf-8")

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import sysconfig
 import venv
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -52,6 +52,14 @@ class SourceCopy(EmbeddedBoard):
         lines = [str(path) for pattern in ("cli/src", "libs/*/src", "services/*/src") for path in self.root.glob(pattern)]
         lines += [f"import site; site.addsitedir({packages!r})" for packages in site.getsitepackages()]
         Path(sysconfig.get_path("purelib", "venv", {"base": directory}), "copy.pth").write_text("\n".join(lines))
+
+    def changed_files(self, members: Iterable[str] = COPIED) -> list[Path]:
+        """Return the files below these directories that are new in the copy, or differ from the checkout's."""
+        files = (path for member in members for path in (self.root / member).rglob("*") if path.is_file())
+        names = (path.relative_to(self.root) for path in files if path.suffix != ".pyc")
+        return [
+            name for name in names if not (ROOT / name).exists() or (ROOT / name).read_bytes() != (self.root / name).read_bytes()
+        ]
 
     def command(self, command: str, *arguments: str) -> list[str]:
         return [str(self.root / "board"), command, *arguments]
