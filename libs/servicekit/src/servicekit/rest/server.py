@@ -16,7 +16,7 @@ from waitress.channel import HTTPChannel
 from waitress.server import BaseWSGIServer, create_server
 from waitress.task import ErrorTask, WSGITask
 
-from servicekit.rest import problems, startup
+from servicekit.rest import headers, problems, startup
 from servicekit.rest.cors import CorsMiddleware
 from servicekit.rest.wsgi import get_wsgi_application
 from servicekit.runtime import debug_mode
