@@ -131,13 +131,14 @@ nav:
       - Decisions: docs/adr/README.md
       - Tour of the broker: docs/tours/broker.md
       - Tour of an event: docs/tours/event.md
-      - Inside the broker: docs/broker.md
-      - Inside the board: docs/board.md
+      - Inside the broker: broker/INTERNALS.md
+      - Inside the board: services/INTERNALS.md
       - Edit and debug: docs/developing.md
       - Add tags: docs/add-tags.md
       - Add a field: docs/add-a-field.md
       - Add a consumer: docs/add-a-consumer.md
       - Contribute: CONTRIBUTING.md
+      - The test suites: tests/README.md
       - The services:
           - Conventions: services/README.md
           - web: services/web/README.md

@@ -25,7 +25,7 @@ MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/s
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 SERVICES = ("services/article/src", "services/read-view/src", "services/popular/src")
 ENGLISH_TOUR, KOREAN_TOUR = "docs/tours/event.md", "docs/tours/event.ko.md"
-PAGES = ("docs/broker.md", "docs/board.md", ENGLISH_TOUR, KOREAN_TOUR)
+PAGES = ("broker/INTERNALS.md", "services/INTERNALS.md", ENGLISH_TOUR, KOREAN_TOUR)
 WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in (*PAGES, "ARCHITECTURE.md")}
 REFERENCES = sorted({*chain(*WALKS.values()), *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
 
