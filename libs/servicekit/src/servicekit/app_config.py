@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from django.apps import AppConfig
 from django.utils.functional import classproperty
@@ -47,7 +47,7 @@ class ServiceConfig(AppConfig):
     beside_pages: Sequence[Callable[[], None] | str] = ()
 
     @classproperty
-    def default(cls) -> bool:
+    def default(cls: Any) -> bool:
         """Hide this class, but not its subclasses, from Django's search for the one `AppConfig` in an `apps.py`.
 
         That search also sees imported classes, and uses neither if it finds two. A plain `default = False` would be inherited.

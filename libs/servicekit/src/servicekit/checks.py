@@ -72,7 +72,7 @@ def _check_list(hook: str, value: object) -> Iterator[Mistake]:
 
 def _check_function(hook: str, entry: Any) -> Iterator[Mistake]:
     try:
-        function = resolve(entry)
+        function: object = resolve(entry)
     except ImportError as error:
         text = f"`{hook}` has {entry!r}, which cannot be imported: {error}"
         yield Mistake(NOT_IMPORTABLE, text, "Correct the dotted path, or list the function itself.")
