@@ -1,4 +1,4 @@
-"""The WSGI application, which `manage.py web`, `manage.py runserver` and `gunicorn notification.wsgi` all serve."""
+"""The WSGI application, for `manage.py web`, `manage.py runserver` and `gunicorn notification.wsgi`."""
 
 import os
 

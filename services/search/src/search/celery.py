@@ -1,4 +1,4 @@
-"""The Celery application, for `celery -A search` and for our own `manage.py worker`. Its broker is the Kafka cluster.
+"""The Celery application, for `celery -A search` and `manage.py worker`. Its broker is Kafka.
 
 This service has no tasks yet. services/README.md says how to add one.
 """

@@ -1,4 +1,4 @@
-"""The Celery application, for `celery -A board_web` and for our own `manage.py worker`. Its broker is the Kafka cluster.
+"""The Celery application, for `celery -A board_web` and `manage.py worker`. Its broker is Kafka.
 
 The tasks are in `tasks.py`.
 """
