@@ -80,7 +80,7 @@ def test_every_diff_of_the_guide_matches_one_place_and_every_path_exists() -> No
 def test_the_subtitle_is_posted_shown_found_exported_and_erased(copy: Copy) -> None:
     with copy.started(start_command(PYTHON, PAGE)) as reader:
         add_the_field(reader)
-    assert len(copy.changed_files()) == 11
+    assert len(copy.changed_files()) == 10
 
 
 def test_after_the_declaration_a_test_fails_for_each_other_step(copy: Copy) -> None:
