@@ -1,11 +1,14 @@
-"""Keeps a proxy or tunnel that the settings do not name away from the debug pages of web, and of the services behind it."""
+"""Keeps other machines, also those behind a proxy or tunnel, away from the debug pages of web and of the services behind it."""
 
 from http import HTTPStatus
+
+from servicekit.runtime import debug_mode
 
 from board_web.asgi_helpers import Application, Receive, Scope, Send, refuse
 from board_web.pages.proxy_problems import PROXY_HEADERS
 
 REFUSAL = "This board shows debug pages, so it refuses requests through a proxy or tunnel. Start it without reloading."
+REMOTE_REFUSAL = "This board shows debug pages, so it refuses requests from other machines. Start it without reloading."
 
 
 class RefuseProxies:
@@ -14,7 +17,10 @@ class RefuseProxies:
         self._proxy_headers = {name.lower().encode() for name in PROXY_HEADERS}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        client_address, _port = scope.get("client") or ("", 0)
         if any(name in self._proxy_headers for name, _ in scope["headers"]):
             await refuse(send, HTTPStatus.FORBIDDEN, REFUSAL)
+        elif not debug_mode.is_local_client(client_address):  # The services behind the gateway see only its own address.
+            await refuse(send, HTTPStatus.FORBIDDEN, REMOTE_REFUSAL)
         else:
             await self._application(scope, receive, send)
