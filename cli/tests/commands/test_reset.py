@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.__main__ import main
-from board_cli.deployment import lock
+from board_cli.deployment import clubs, lock
 from board_cli.deployment.layout import Layout
 from board_cli.startup.preconditions import check_data_directory
 
@@ -78,6 +78,16 @@ def test_a_stored_club_is_refused_whatever_the_shell_says(data: Path, capsys: Ca
 def test_a_variable_forbids_it(data: Path, capsys: Capture, monkeypatch, variable: str, value: str, reason: str) -> None:
     monkeypatch.setenv(variable, value)
     assert reason in refusal(data, capsys)
+
+
+def test_the_variables_of_the_last_start_count(data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+    (data / "run").mkdir()
+    with monkeypatch.context() as unit_file:
+        unit_file.setenv("BOARD_MODE", "club")
+        clubs.remember_objection(Layout(data))
+    assert "its last start showed that this is a club's board" in refusal(data, capsys)
+    clubs.remember_objection(Layout(data))
+    assert main(["reset", "--yes", "--data", str(data)]) == 0
 
 
 def test_a_running_board_is_refused(data: Path, capsys: Capture) -> None:

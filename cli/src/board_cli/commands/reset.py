@@ -53,7 +53,8 @@ def _sign_of_other_users(layout: Layout) -> str | None:
     """Return why other people may depend on this board, or None."""
     if (layout.data / address.FILE).exists():
         return "this board has a public address"
-    if reason := clubs.objection(replace(layout, public_url=os.environ.get(address.VARIABLE, ""))):
+    of_this_shell = clubs.objection(replace(layout, public_url=os.environ.get(address.VARIABLE, "")))
+    if reason := of_this_shell or clubs.remembered_objection(layout):
         return reason
     try:
         if clubs.is_stored_as_club(layout):

@@ -25,3 +25,17 @@ def is_stored_as_club(layout: Layout) -> bool:
     with closing(sqlite3.connect(f"{path.as_uri()}?mode=ro", uri=True)) as database:
         has_settings = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'site'").fetchone() is not None
         return has_settings and database.execute("SELECT 1 FROM site WHERE mode = 'club'").fetchone() is not None
+
+
+def remember_objection(layout: Layout) -> None:
+    """Store the objection of this start, because a later command may run in a shell without the board's variables."""
+    if reason := objection(layout):
+        layout.club_objection_file.write_text(reason, "utf-8")
+    else:
+        layout.club_objection_file.unlink(missing_ok=True)
+
+
+def remembered_objection(layout: Layout) -> str | None:
+    if not layout.club_objection_file.exists():
+        return None
+    return f"its last start showed that {layout.club_objection_file.read_text('utf-8')}"

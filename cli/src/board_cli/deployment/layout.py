@@ -185,6 +185,11 @@ class Layout:
         return self.data / "run" / "state.json"
 
     @property
+    def club_objection_file(self) -> Path:
+        """It says why the board was not a learner's own at its last start, and does not exist if it was."""
+        return self.data / "run" / "club-objection"
+
+    @property
     def lock_file(self) -> Path:
         return self.data / "run" / "lock"
 

@@ -19,7 +19,7 @@ from functools import partial
 
 from board_cli.clients import queues
 from board_cli.clients.supervisor import Action
-from board_cli.deployment import address, first_location, lock
+from board_cli.deployment import address, clubs, first_location, lock
 from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
 from board_cli.deployment.membership import Membership
 from board_cli.deployment.purge_record import interval_seconds
@@ -147,6 +147,7 @@ class Supervisor:
         self._membership = self.layout.membership
         first_location.note(self.layout.data, self.layout.port_base)  # Lets a later start recognise a copied directory.
         address.store(self.layout.data, self.layout.port_base, self.layout.public_url)
+        clubs.remember_objection(self.layout)
         self.children = [self._child(spec) for spec in self.layout.processes()]
         if any(child.spec.forked for child in self.children):
             self._forks.begin()
