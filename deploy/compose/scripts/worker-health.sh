@@ -20,9 +20,10 @@ kill_worker() {
 }
 
 # In debug mode, a debugger may have stopped all threads at a breakpoint.
-if [ "${BOARD_DEBUG:-}" != on ]; then
+if [[ ! ${BOARD_DEBUG,,} =~ ^(on|1|true|yes)$ ]]; then
     echo >>"$unanswered"
     if [ "$(wc -l <"$unanswered")" -gt "$failure_threshold" ]; then
+        rm "$unanswered"
         kill_worker
         exit 1
     fi

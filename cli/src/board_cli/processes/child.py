@@ -59,7 +59,8 @@ class Child:
         self.state.status, self.state.pid = "starting", self.process.pid
         if self._liveness is not None:
             self._liveness.close()
-        self._liveness = LivenessProbe(self.spec.liveness_port) if self.spec.liveness_port else None
+        may_have_debugger = self.spec.env.get("BOARD_DEBUG") == "on"  # An IDE's debugger stops all threads at a breakpoint.
+        self._liveness = LivenessProbe(self.spec.liveness_port) if self.spec.liveness_port and not may_have_debugger else None
 
     def is_ready(self) -> bool:
         """Return whether the process, and each part that runs in it, is ready. It updates `problem`."""
