@@ -115,7 +115,9 @@ def test_web_knows_that_staff_have_chosen_a_club(board):
         board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("learner"))
 
 
-@pytest.mark.parametrize("command", ["uvicorn board_web.asgi:application --port {port}", RUNSERVER], ids=["asgi.py", "runserver"])
+@pytest.mark.parametrize(
+    "command", ["uvicorn board_web.asgi:application --port {port} --http h11", RUNSERVER], ids=["asgi.py", "runserver"]
+)
 def test_web_has_its_pages_static_files_and_gateway(board, command):
     with serving(board, "web", command) as url:
         page = get(url)

@@ -18,7 +18,7 @@ from waitress.task import ErrorTask, WSGITask
 
 from servicekit.rest import headers, problems, startup
 from servicekit.rest.cors import CorsMiddleware
-from servicekit.rest.wsgi import get_wsgi_application
+from servicekit.rest.wsgi import get_wsgi_application, prepared
 from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
@@ -108,8 +108,8 @@ def _without_body_for_head(application: headers.Application) -> headers.Applicat
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
     debug_mode.check_server(host)
-    # A service without a `wsgi.py` gets the same application that one would have.
-    application = import_string(settings.WSGI_APPLICATION) if settings.WSGI_APPLICATION else get_wsgi_application()
+    # A service may have no `wsgi.py`, or one with Django's plain application.
+    application = prepared(import_string(settings.WSGI_APPLICATION)) if settings.WSGI_APPLICATION else get_wsgi_application()
     startup.start()  # Loads the revoked tokens, and calls the SERVER_HOOKS.
     sockets: dict[int, Any] = {}
     with bound(host, port):

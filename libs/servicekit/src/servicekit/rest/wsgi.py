@@ -14,12 +14,18 @@ if TYPE_CHECKING:
 
 
 def get_wsgi_application() -> "Application":
-    """Return Django's application, with pooled database connections and a limit on the length of request headers.
+    """Return Django's application, prepared for a service."""
+    return prepared(wsgi.get_wsgi_application())
+
+
+def prepared(application: "Application") -> "Application":
+    """Give an application pooled database connections and a limit on the length of request headers, unless it has them.
 
     A wrong setting stops the server now, and not at some request: this raises ImproperlyConfigured or SystemExit. It starts no
     thread, so the server may fork afterwards. `startup` starts them before each process's first request.
     """
-    application = wsgi.get_wsgi_application()
+    if getattr(application, "is_prepared", False):
+        return application
     from servicekit.rest import headers, identity  # noqa: PLC0415 - the REST framework needs Django to be set up first
 
     use_pools()
@@ -27,4 +33,6 @@ def get_wsgi_application() -> "Application":
     kafka_config.client_file()
     if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
         raise ImproperlyConfigured("\n".join(faults))
-    return headers.bounded(application)
+    bounded = headers.bounded(application)
+    vars(bounded)["is_prepared"] = True
+    return bounded
