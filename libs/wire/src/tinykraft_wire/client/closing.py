@@ -52,7 +52,7 @@ def closing_consumer(consumer: "Consumer") -> Iterator["Consumer"]:
 
 def _is_classic_member(consumer: "Consumer") -> bool:
     """Return whether the consumer is in a group of the classic protocol. It forgets its member id when it leaves."""
-    member_id = consumer.memberid()
+    member_id: str | None = consumer.memberid()  # The library's type stub omits None.
     return member_id is not None and len(member_id) != KIP_848_MEMBER_ID_LENGTH
 
 
