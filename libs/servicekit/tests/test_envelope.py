@@ -6,14 +6,14 @@ that the consumer handles. The extension attributes `aggregate` and `aggregateve
 
 import json
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from importlib.resources import files
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from servicekit.envelope import KINDS, BadEvent, NewerVersion, UnknownType, decode, encode, format_time
+from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, encode, format_time
 
 SAMPLE: dict[str, Any] = json.loads(files("board_events").joinpath("samples/article.created.v1.json").read_text(encoding="utf-8"))
 DATA: dict[str, Any] = SAMPLE["data"]
@@ -184,3 +184,8 @@ def test_arbitrary_texts_round_trip(title: str, content: str) -> None:
     event = decode(json.dumps(SAMPLE).encode())
     event.data.update(title=title, content=content)
     assert decode(encode(event)) == event
+
+
+def test_an_envelope_can_be_built_with_the_type_of_its_data() -> None:
+    fields = ("id", "shop", "order.placed", 1, datetime.now(UTC), "7", None, None, "request", {"order_id": "7"})
+    assert Envelope[dict](*fields) == Envelope(*fields)

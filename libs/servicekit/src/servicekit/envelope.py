@@ -156,7 +156,7 @@ class NewerVersion(Exception):
         super().__init__(f"version {version} of {event_type} needs a newer release of this service"[:ERROR_TEXT_MAX])
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)  # With `slots=True`, calling `Envelope[T](...)` would raise TypeError.
 class Envelope(Generic[Data_co]):
     """One event, as a handler receives it.
 

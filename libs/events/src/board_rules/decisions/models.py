@@ -1,9 +1,12 @@
 """The model of the moderation log. A row has only ids, and no title or name, because it outlives deleted posts and accounts."""
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from django.db import models
 from servicekit.envelope import format_time
+
+if TYPE_CHECKING:
+    from board_events.decision import Decided
 
 REASON_MAX = 200
 WORD_MAX = 30
@@ -26,7 +29,7 @@ class Decision(models.Model):
         db_table = "decision"
         indexes = [models.Index(fields=["subject_id"], name="decision_subject")]  # noqa: RUF012 - Django's own shape
 
-    def as_data(self) -> dict[str, Any]:
+    def as_data(self) -> "Decided":
         """Return the payload of the Kafka event that announces this decision."""
         return {
             "decision_id": str(self.id),
