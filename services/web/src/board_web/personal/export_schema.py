@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from board_events.fields import COMMENT_TEXTS, POST_TEXTS
+from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_TEXTS
 from rest_framework import serializers
 from servicekit.rest.fields import IdField, TimeField
 
@@ -49,7 +49,9 @@ class ExportedPost(serializers.Serializer[Any]):
     poll = ExportedPoll(allow_null=True)
 
     def get_fields(self) -> dict[str, Any]:
-        return super().get_fields() | {name: serializers.CharField() for name in POST_TEXTS}
+        texts = {name: serializers.CharField() for name in POST_TEXTS}
+        attributes = {name: serializers.JSONField(required=False) for name in POST_ATTRIBUTES}
+        return super().get_fields() | texts | attributes
 
 
 class ExportedComment(serializers.Serializer[Any]):

@@ -72,4 +72,4 @@ class Current:
 
 
 current = Current()
-follow = current.follow  # For `worker_components`, which can name only attributes of a module.
+follow = current.follow
