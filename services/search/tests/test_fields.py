@@ -5,8 +5,9 @@ A "text" is a field that the writer types, such as the title. `marked` returns t
 
 import pytest
 from board_events.fields import COMMENT_TEXTS, POST_TEXTS
+from search import consumers
 from search.entries import Entry
-from search.tables import TEXTS
+from search.tables import TEXTS, TOPICS
 from searching import Index, marked, post, saying
 
 
@@ -26,3 +27,7 @@ def test_every_text_is_found_and_marked_until_it_is_deleted(index: Index) -> Non
         assert marked(hit["title"]) + marked(hit["excerpt"]) == [word]
     index.take(history.delete())
     assert [index.found(word) for word in words] == [[]] * len(words)
+
+
+def test_the_index_has_a_position_in_every_topic_of_the_group() -> None:
+    assert consumers.group.topics == TOPICS, "change TOPICS in services/search/src/search/tables.py, and raise SHAPE there"

@@ -6,6 +6,7 @@ import pytest
 from django.core.exceptions import ImproperlyConfigured
 from servicekit.consuming import ConsumerGroup, live_store
 from servicekit.envelope import EventType
+from servicekit.inbox import InboxGroup
 
 
 class Order(TypedDict):
@@ -29,9 +30,10 @@ def test_a_handler_may_take_several_types_and_a_type_has_one_handler() -> None:
     assert group.handlers == {"order.placed": changed, "order.paid": changed}
 
 
-def test_an_event_of_another_topic_is_refused() -> None:
+@pytest.mark.parametrize("group_class", [ConsumerGroup, InboxGroup])
+def test_an_event_of_another_topic_is_refused(group_class) -> None:
     with pytest.raises(ValueError, match="is on orders, which the group shop does not read; add it"):
-        ConsumerGroup("shop", topics=["parcels"]).handles(PLACED)
+        group_class("shop", topics=["parcels"]).handles(PLACED)
 
 
 def test_a_bare_name_is_refused() -> None:

@@ -1,4 +1,4 @@
-"""The consumer group "notification": the events that it reads from article-topic, comment-topic and user-topic.
+"""The consumer group "notification": the events that it reads, and the notifications that each one causes.
 
 The inbox (`servicekit.inbox`) calls each handler in the transaction that also stores the consumer's offset. A handler stores the
 event's data, unless a newer version is known, and `notifying` then creates the missing notifications. So the result depends
@@ -10,8 +10,11 @@ from datetime import datetime
 
 from board_events import article, comment, user
 from board_events.decision import Decided
+from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, USER_TOPIC
+from django.conf import settings
 from servicekit.envelope import Envelope
-from servicekit.inbox.handling import before_handlers, handles
+from servicekit.inbox import InboxGroup
+from servicekit.inbox.handling import before_handlers
 
 from notification import locking
 from notification.members import remove_member, store_member
@@ -19,13 +22,15 @@ from notification.models import ARTICLE, COMMENT, Decision, Text, key_of
 from notification.notifying import make_notifier
 from notification.texts import Content, Origin, store_text
 
+group = InboxGroup(settings.INBOX_GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC, USER_TOPIC])
+
 # The moderation actions that concern all texts of a member. Removing likes or dismissing reports notifies nobody.
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 before_handlers.connect(locking.lock_for)  # Each transaction first locks the articles that its events concern.
 
 
-@handles(article.CREATED)
-@handles(article.UPDATED)
+@group.handles(article.CREATED)
+@group.handles(article.UPDATED)
 def article_written(event: Envelope[article.Written]) -> None:
     data = event.data
     origin = Origin(data["writer_id"], data["created_at"])
@@ -33,27 +38,27 @@ def article_written(event: Envelope[article.Written]) -> None:
     store_text(make_notifier(), event, origin, content)
 
 
-@handles(comment.CREATED)
+@group.handles(comment.CREATED)
 def comment_created(event: Envelope[comment.Created]) -> None:
     data = event.data
     origin = Origin(data["writer_id"], data["created_at"], data["parent_id"])
     store_text(make_notifier(), event, origin, Content(data["content"], data["created_at"]))
 
 
-@handles(comment.UPDATED)
+@group.handles(comment.UPDATED)
 def comment_updated(event: Envelope[comment.Updated]) -> None:
     store_text(make_notifier(), event, origin=None, content=Content(event.data["content"], event.data["modified_at"]))
 
 
-@handles(article.HIDDEN)
-@handles(article.DELETED)
-@handles(comment.DELETED)
+@group.handles(article.HIDDEN)
+@group.handles(article.DELETED)
+@group.handles(comment.DELETED)
 def text_removed(event: Envelope[article.Removed | comment.Deleted]) -> None:
     store_text(make_notifier(), event, origin=None, content=None)
 
 
-@handles(article.DECIDED)
-@handles(comment.DECIDED)
+@group.handles(article.DECIDED)
+@group.handles(comment.DECIDED)
 def decided_by_staff(event: Envelope[Decided]) -> None:
     data, notifier = event.data, make_notifier()
     decision = Decision(
@@ -74,12 +79,12 @@ def decided_by_staff(event: Envelope[Decided]) -> None:
             notifier.notify_of_decision(decision, text.writer_id, text)
 
 
-@handles(user.CREATED)
+@group.handles(user.CREATED)
 def user_created(event: Envelope[user.Created]) -> None:
     data = event.data
     store_member(make_notifier(), int(data["user_id"]), data["name"], datetime.fromisoformat(data["created_at"]), data["version"])
 
 
-@handles(user.DELETED)
+@group.handles(user.DELETED)
 def user_deleted(event: Envelope[user.Deleted]) -> None:
     remove_member(make_notifier(), int(event.data["user_id"]), event.data["version"])

@@ -13,7 +13,7 @@ from django.db import connection
 
 from search.engines import STEP_PAGES, Engine, engine, run
 
-TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
+TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]  # Those of the group in consumers.py. The index stores a position in each.
 # The shape is the version of the index's format. Increase the 3 when you change the tables or the tokenization; a new optional
 # text field increases SHAPE automatically. The worker empties an index of an older shape and reads the Kafka log again.
 SHAPE = 3 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)

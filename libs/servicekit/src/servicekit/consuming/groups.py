@@ -16,7 +16,7 @@ TypedHandler = Callable[[State, Envelope[Data]], Result]
 
 
 class ConsumerGroup:
-    """The handlers of a consumer group that keeps a projection. (For rows of Django models, `servicekit.inbox` has `handles`.)
+    """The handlers of a consumer group that keeps a projection. (For rows of Django models, `servicekit.inbox` has `InboxGroup`.)
 
     A handler takes the state that it changes, such as a document, and the event. Events of types without a handler are skipped.
     """
@@ -33,11 +33,7 @@ class ConsumerGroup:
 
         Raises ValueError if the group does not read the event's topic, or has a handler for the type already.
         """
-        if not isinstance(event_type, EventType):
-            raise TypeError(f"pass an EventType, such as board_events.article.CREATED; found {event_type!r}")
-        if event_type.topic not in self.topics:
-            remedy = "add it to the group's topics, and to `reads` in the service's pyproject.toml"
-            raise ValueError(f"{event_type} is on {event_type.topic}, which the group {self.name} does not read; {remedy}")
+        require_topic(self.name, self.topics, event_type)
 
         def register(handler: TypedHandler[State, Any, Result]) -> TypedHandler[State, Any, Result]:
             if event_type in self.handlers:
@@ -46,3 +42,12 @@ class ConsumerGroup:
             return handler
 
         return register
+
+
+def require_topic(group_name: str, topics: Sequence[str], event_type: object) -> None:
+    """Raise TypeError unless this is an `EventType`, and ValueError unless its topic is one of the group's."""
+    if not isinstance(event_type, EventType):
+        raise TypeError(f"pass an EventType, such as board_events.article.CREATED; found {event_type!r}")
+    if event_type.topic not in topics:
+        remedy = "add it to the group's topics, and to `reads` in the service's pyproject.toml"
+        raise ValueError(f"{event_type} is on {event_type.topic}, which the group {group_name} does not read; {remedy}")

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 from servicekit._exports import lazy_exports
 
-__all__ = ["RetryLater", "handles", "progressed"]
+__all__ = ["InboxGroup", "RetryLater", "handles", "progressed"]
 
 if TYPE_CHECKING:
+    from servicekit.inbox.groups import InboxGroup
     from servicekit.inbox.handling import RetryLater, handles
     from servicekit.inbox.positions import progressed
 else:
-    __getattr__ = lazy_exports(__name__, handling="RetryLater handles", positions="progressed")
+    __getattr__ = lazy_exports(__name__, groups="InboxGroup", handling="RetryLater handles", positions="progressed")
