@@ -15,11 +15,13 @@ import pytest
 from add_a_field import PAGE, add_the_field
 from board_cli.services import ROOT
 from board_cli.startup.stores import make_keys
+from board_events.fields import POST_TEXTS
 from exercises import apply_diff, is_diff, parse_diff, start_command, steps_of
 from getting_started import PYTHON
 from running_board import COMMAND_TIMEOUT_SECONDS
 from source_copy import SourceCopy
 
+pytestmark = pytest.mark.skipif("subtitle" in POST_TEXTS, reason="this checkout has followed the guide already")
 GUIDE = (ROOT / PAGE).read_text("utf-8")
 
 

@@ -12,11 +12,13 @@ from zipfile import ZipFile
 import pytest
 import requests
 from board_cli.services import ROOT
+from board_events.fields import POST_ATTRIBUTES
 from exercises import ACCOUNT, NEW_FILE, TIMEOUT_SECONDS, Reader, apply_diff, is_diff, parse_diff, sections
 from getting_started import PYTHON
 from source_copy import COPIED, SourceCopy
 from waiting import wait_until
 
+pytestmark = pytest.mark.skipif("tags" in POST_ATTRIBUTES, reason="this checkout has followed the guide already")
 PAGE, KOREAN_PAGE = "docs/add-tags.md", "docs/add-tags.ko.md"
 (START,), *STEPS, (TRY_IT,) = sections(PYTHON, PAGE)
 DIFFS = [parse_diff(listing) for step in STEPS for listing in step if is_diff(listing)]

@@ -55,7 +55,7 @@ def test_a_field_that_json_cannot_hold_is_named(hint: Any) -> None:
         json_schema.of_data(TypedDict("Odd", {"field": hint}), title="Odd")
 
 
-@pytest.mark.parametrize("fields", [{"tags": []}, {"title": "long" * 200}])
+@pytest.mark.parametrize("fields", [{"undeclared": []}, {"title": "long" * 200}])
 def test_a_publishers_error_names_the_file_to_change(fields: dict[str, Any]) -> None:
     with pytest.raises(BadEvent, match=r"declared by Written in libs/events/src/board_events/article\.py$") as raised:
         encode(replace(CREATED, data=CREATED.data | fields))

@@ -79,7 +79,7 @@ def test_an_attribute_is_empty_by_default() -> None:
 
 def test_the_migrations_have_every_text() -> None:
     migrated = MigrationLoader(None).project_state().models["article", "article"].fields
-    assert {field.name for field in Article._meta.fields} <= set(migrated), "run ./board makemigrations article"
+    assert {*POST_TEXTS, *(field.name for field in Article._meta.fields)} <= set(migrated), "run ./board makemigrations article"
 
 
 def test_the_serializers_have_every_field() -> None:
