@@ -58,7 +58,7 @@ def copy(tmp_path: Path) -> Iterator[Copy]:
 
 
 def test_every_diff_matches_one_place_in_at_most_15_files() -> None:
-    """This is not in the quick tier, which must still pass for a reader who has followed the guide."""
+    """This is not in the quick tier, which must still pass after a reader has changed those places."""
     texts = {path: (ROOT / path).read_text("utf-8") for path, before, _ in DIFFS if before != NEW_FILE}
     assert [(path, before) for path, before, _ in DIFFS if path in texts and texts[path].count(before) != 1] == []
     assert len(EDITED) <= EDITED_MAX

@@ -46,7 +46,9 @@ class WebApplication:
 
     async def start(self) -> "Layers":
         """Return the layers, with the tasks of their live updates running."""
-        layers = self._layers or await asyncio.to_thread(self.prepare)
+        layers = self._layers
+        if layers is None:
+            layers = await asyncio.to_thread(self.prepare)
         if not self._tasks:
             self._tasks = [asyncio.create_task(follower.run()) for follower in layers.followers]
         return layers

@@ -12,6 +12,8 @@ from board_web.server.process import serve
 
 class Command(runserver.Command):
     help = "Serve the pages and the REST API, and restart when a file is saved."
+    addr: str  # Django's `handle` sets these two from the command line.
+    port: str
 
     def inner_run(self, *args: Any, **options: Any) -> None:
         autoreload.raise_last_exception()
