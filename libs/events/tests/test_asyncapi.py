@@ -15,6 +15,7 @@ def test_an_encoded_event_matches_exactly_one_message_of_its_topic(event_type: s
     kind = CATALOG[event_type]
     messages = asyncapi.document()["channels"][kind.topic]["messages"]
     message = messages[f"{event_type}.v{kind.versions[-1]}"]
+    assert message["examples"], "add a sample of this event to libs/events/src/board_events/samples"
     sample = decode(json.dumps(message["examples"][0]["payload"]).encode())
     event = json.loads(encode(replace(sample, republished=sample.time, traceparent="a trace")))
     assert event.keys() == message["payload"]["properties"].keys()

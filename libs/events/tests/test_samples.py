@@ -21,4 +21,6 @@ def test_the_sample_survives_a_round_trip(event_type: str, version: int) -> None
 
 def test_every_sample_belongs_to_a_known_type() -> None:
     names = {f"{event_type}.v{version}.json" for event_type, version in KNOWN}
-    assert {entry.name for entry in files("board_events").joinpath("samples").iterdir()} == names
+    assert {entry.name for entry in files("board_events").joinpath("samples").iterdir()} == names, (
+        "each version of each event needs one file in libs/events/src/board_events/samples"
+    )

@@ -178,3 +178,9 @@ def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
         f"A repeated Idempotency-Key returns the first post although {ignored} differs. Either {DECLARE}, or add it to "
         f"request_data in services/article/src/article/services.py, or to NOT_COMPARED {HERE}."
     )
+
+
+def test_every_event_type_is_republished_or_left_out_on_purpose() -> None:
+    left_out = {types.DECIDED, types.VIEWED}  # Decisions are no state, and web republishes the views.
+    lost = {name for name in CATALOG if name.startswith("article.")} - Articles.types - left_out
+    assert not lost, f"a purge would drop {lost} from the log; restate it in services/article/src/article/upkeep/republishing.py"

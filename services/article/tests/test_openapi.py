@@ -121,6 +121,14 @@ def test_document_and_serializer_accept_the_same_edits(document: Any, change: di
     assert ArticleUpdateInput(data=change).is_valid() is is_right
 
 
+def allowing_null(schema: Any) -> Any:
+    """Translate OpenAPI 3.0's `nullable`, which JSON Schema does not know."""
+    if not isinstance(schema, dict):
+        return schema
+    translated = {keyword: allowing_null(value) for keyword, value in schema.items()}
+    return {"anyOf": [translated, {"type": "null"}]} if schema.get("nullable") else translated
+
+
 @pytest.mark.usefixtures("database")
 def test_created_article_matches_the_documented_schema(document: Any) -> None:
     from jsonschema import Draft202012Validator
@@ -128,4 +136,4 @@ def test_created_article_matches_the_documented_schema(document: Any) -> None:
     body = {"board_id": "1", "title": "t", "content": "", "poll": POLL}
     made = client_of(7).post("/v1/articles", body, content_type="application/json").json()
     schema = document["components"]["schemas"]["ArticleOutput"] | {"components": document["components"]}
-    Draft202012Validator(schema | {"additionalProperties": False}).validate(made)
+    Draft202012Validator(allowing_null(schema) | {"additionalProperties": False}).validate(made)

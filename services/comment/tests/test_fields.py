@@ -18,7 +18,7 @@ from comment import events
 from comment.api import comments
 from comment.models import Comment, Thread
 from comment.upkeep.importing import comments_import
-from comment.upkeep.republishing import Comments
+from comment.upkeep.republishing import Comments, Threads
 from service_suite import client_of
 from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
@@ -151,3 +151,9 @@ def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
         f"A repeated Idempotency-Key returns the first comment although {ignored} differs. Add it to payload in "
         f"services/comment/src/comment/services.py, or to NOT_COMPARED {HERE}."
     )
+
+
+def test_every_event_type_is_republished_or_left_out_on_purpose() -> None:
+    left_out = {types.DECIDED}  # Decisions are no state.
+    lost = {name for name in CATALOG if name.startswith("comment.")} - Comments.types - Threads.types - left_out
+    assert not lost, f"a purge would drop {lost} from the log; restate it in services/comment/src/comment/upkeep/republishing.py"

@@ -6,6 +6,7 @@
 """
 
 from dataclasses import replace
+from typing import get_args
 
 from board_events.fields import POST_ATTRIBUTES, POST_HEADINGS, PostSummary
 from event_histories import BEGIN, History
@@ -22,3 +23,21 @@ def test_a_list_has_every_field() -> None:
 
 def test_the_serializer_describes_every_field() -> None:
     assert set(PostSummary.__annotations__) <= set(api.SummaryOutput().fields), "add it to SummaryOutput in read-view's api.py"
+
+
+def example(name, hint):
+    """Return a value of this type that is no field's default."""
+    kinds = {hint, *get_args(hint)}
+    if name.endswith("_at"):
+        return "2026-01-02T03:04:05.000Z"
+    if bool in kinds:
+        return True
+    return 3 if int in kinds else "7"
+
+
+def test_the_comparison_with_the_article_service_keeps_every_field() -> None:
+    response = {name: example(name, hint) for name, hint in PostSummary.__annotations__.items()}
+    document = projection.expected(None, {"article": response | {"content": "text"}, "comments": {"withheld": True}})
+    summary = projection.summary(response["id"], document, None)
+    lost = [name for name in response if summary.get(name) != response[name]]
+    assert not lost, f"the periodic comparison would erase {lost}; merge it in take_responses() in read-view's projection.py"

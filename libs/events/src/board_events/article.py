@@ -15,6 +15,8 @@ aggregate and its version, so a consumer keeps the highest version and can ignor
 Making a board private sends no events, so a consumer that shows articles must also ask `board_rules.reading`.
 
 `article.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision, not the article.
+
+The handlers are in the `consumers.py` of popular, read-view, search and notification.
 """
 
 from typing import Annotated, NotRequired, TypedDict

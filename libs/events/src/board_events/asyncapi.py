@@ -70,12 +70,13 @@ def _message(event_type: str, version: int) -> Json:
     }
     key = {"type": "string", "description": f"The same as `data.{CATALOG[event_type].subject_field}`, in UTF-8."}
     sample = files("board_events").joinpath(f"samples/{event_type}.v{version}.json")
+    examples = [{"payload": json.loads(sample.read_text(encoding="utf-8"))}] if sample.is_file() else []
     return {
         "name": event_type,
         "payload": {"type": "object", "required": list(required), "properties": required | OPTIONAL_ATTRIBUTES},
         "correlationId": {"location": "$message.payload#/correlationid"},
         "bindings": {"kafka": {"key": key}},
-        "examples": [{"payload": json.loads(sample.read_text(encoding="utf-8"))}],
+        "examples": examples,
     }
 
 

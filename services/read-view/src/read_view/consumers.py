@@ -93,5 +93,6 @@ def user_deleted(document: Document, event: Envelope[user.Deleted]) -> Document:
 
 
 # After each handler, `change` computes the document's places in the lists, and `live_update` the message for open pages.
-# The text is stored apart, under a key of its own. Raise SHAPE when you add a handler.
+# The text is stored apart, under a key of its own. Raise SHAPE when you add a handler, and merge its part in
+# `projection.take_responses` too, because the periodic comparison removes what the owning services' responses do not imply.
 PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update)

@@ -1,4 +1,7 @@
-"""Writes events into the outbox table, in the transaction of the rows that they describe. `relay` sends them to Kafka later."""
+"""Writes events into the outbox table, in the transaction of the rows that they describe.
+
+`servicekit.outbox.relay.Relay` sends them to Kafka later. `manage.py worker` runs it, because `apps.py` here lists it.
+"""
 
 import logging
 import re
