@@ -116,8 +116,12 @@ class Checks:
 
     def _pages(self, reader: Person, service: str, path: str, *, follows_cursor: bool = True) -> list[Response]:
         browser = self._browser_of(reader)
-        # A prefetch of a notification's link is refused, so that it marks nothing as read.
-        pages = [browser.request(service, "GET", path) if path == "/notifications/1" else browser.read(service, path)]
+        # `read` sends a prefetch, which the link of a notification refuses.
+        is_link = path == "/notifications/1"
+        pages = [browser.request(service, "GET", path) if is_link else browser.read(service, path)]
+        if is_link and not pages[0].is_refusal and "?gone=" not in pages[0].location:
+            # The notification is this reader's, and is read now. The model does not know which one has that id.
+            self.notifications.mark_read(reader, lambda found: True, is_sure=False)
         while follows_cursor and path.startswith("/v1/") and pages[-1].status == 200:
             if not (cursor := pages[-1].json().get("next_cursor")):
                 break
