@@ -143,10 +143,13 @@ def build_parser() -> argparse.ArgumentParser:
     reset = add("reset", "Delete the data of a learner's stopped board, to begin with an empty one; a club's is refused.")
     reset.add_argument("--yes", action="store_true", help="do not ask first")
     add("status", "Show every process; exit status 0 only when everything is healthy.")
-    add(
+    groups = add(
         "groups",
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
+    groups.add_argument("group", nargs="?", metavar="GROUP", help="only this consumer group")
+    groups.add_argument("--watch", action="store_true", help="update every second, with status, rates and recent lag")
+    groups.add_argument("--json", action="store_true", help="print JSON, with status and rates; with --watch, a line each second")
     add("metrics", "Print a configuration for Prometheus with the metrics address of every process.")
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
     _add_process_commands(add)

@@ -1,0 +1,81 @@
+"""`./board groups` with a group's name, `--json` and `--watch`, against a real broker."""
+
+import argparse
+import json
+from types import SimpleNamespace
+
+import pytest
+from board_cli.__main__ import build_parser
+from board_cli.clients import group_watch
+from board_cli.commands import groups
+from board_cli.errors import CliError
+from confluent_kafka import Consumer, Producer, TopicPartition
+from tinykraft.testing import BrokerThread
+
+pytestmark = pytest.mark.full
+MARKUP = "[/red]:smile:"
+
+
+@pytest.fixture(scope="module")
+def servers():
+    with BrokerThread() as broker:
+        producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
+        for _ in range(5):
+            producer.produce("orders", b"", partition=0)
+        assert producer.flush(60) == 0
+        for group, offset in ((MARKUP, 2), ("other", 5)):
+            consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": group})
+            consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+            consumer.close()
+        groups.group_positions(broker.bootstrap_servers)  # Waits until the coordinator has loaded all groups.
+        yield broker.bootstrap_servers
+
+
+@pytest.fixture
+def run(servers, monkeypatch, capsys):
+    monkeypatch.setattr(groups, "require_running", lambda data: (SimpleNamespace(bootstrap_servers=servers), None))
+    monkeypatch.setattr(group_watch, "REQUEST_TIMEOUT_SECONDS", 60)
+
+    async def two_polls(bootstrap_servers):
+        polls = group_watch.poll_groups(bootstrap_servers)
+        yield await anext(polls)
+        yield await anext(polls)
+
+    def run(*words):
+        if "--watch" in words:
+            monkeypatch.setattr(groups, "poll_groups", two_polls)
+        assert groups.run(build_parser().parse_args(["groups", *words])) == 0
+        return capsys.readouterr().out
+
+    return run
+
+
+def test_one_group_is_printed_with_its_name_unchanged(run):
+    _, row = run(MARKUP).splitlines()
+    assert row.split()[:6] == [MARKUP, "orders", "0", "2", "5", "3"]
+
+
+def test_program_that_passes_only_the_data_directory_gets_all_groups(run, capsys):
+    groups.run(argparse.Namespace(data=None))
+    assert len(capsys.readouterr().out.splitlines()) == 3
+
+
+@pytest.mark.parametrize("options", [[], ["--json"], ["--watch"]])
+def test_unknown_group_is_refused_with_the_known_ones(run, options):
+    with pytest.raises(CliError, match=r"no consumer group 'othre'; choose one of .*other"):
+        run("othre", *options)
+
+
+def test_json_has_status_and_rates(run):
+    [group] = json.loads(run(MARKUP, "--json"))["items"]
+    assert (group["lag"], group["progress"]["status"], group["progress"]["produced_per_second"]) == (3, "no_members", 0)
+
+
+def test_watch_prints_each_poll(run):
+    rows = [line.split()[1:] for line in run("--watch").splitlines() if line.startswith(MARKUP)]
+    assert rows == [["no", "members", "0", "-", "-", "3", "█"], ["no", "members", "0", "0.0", "0.0", "3", "██"]]
+    assert [len(json.loads(line)["items"]) for line in run("--watch", "--json").splitlines()] == [2, 2]
+
+
+def test_sparkline_tells_no_lag_from_a_small_and_an_unknown_one():
+    assert groups.sparkline([0, 1, None, 1000]) == "▁▂·█"
