@@ -106,6 +106,7 @@ def test_digit_key_highlights_a_broker(visitor: NewVisitor) -> None:
 @pytest.mark.parametrize("width", [1280, 360])
 def test_map_shows_all_groups_and_the_t_key_toggles_cell_labels(visitor: NewVisitor, width: int) -> None:
     page = visitor(width=width).open("/console")
+    page.locator(".map thead th").first.evaluate("cell => cell.scrollIntoView({block: 'center'})")  # It is below the diagram.
     for group in GROUPS:
         expect(page.get_by_role("columnheader", name=group)).to_be_in_viewport(ratio=0.99)
     leading = page.locator(".tile.leader").first

@@ -275,7 +275,7 @@ CONSOLE = _routes(
     "web",
     """/console /console/topics /console/topics/{topic} /console/topics/{topic}/{partition} /console/groups
     /console/groups/{group} /console/queues /console/transactions /console/quorum /console/journey/{article_id} /console/outbox
-    /console/dead-letters /v1/console/groups""",
+    /console/dead-letters /console/history /console/chart.js /v1/console/groups""",
 )
 
 # Nobody else gets a 2xx.

@@ -25,7 +25,10 @@ def test_a_group_has_its_offsets_and_lag(log: Any, guest: Visitor, settings: Any
     log.commit("a-reader", "user-topic", 1)
     partition = {"topic": "user-topic", "partition": 0, "committed_offset": 1, "log_end_offset": 3, "lag": 2}
     group = {"group_id": "a-reader", "state": "Empty", "member_count": 0, "lag": 2, "partitions": [partition]}
-    assert guest.get(PATH).response.json() == {"items": [group], "is_current": True, "is_complete": True}
+    body = guest.get(PATH).response.json()
+    assert body["items"][0].pop("progress")["status"] == "no_members"
+    assert body["items"][0].pop("history")["step_seconds"] == 1
+    assert body == {"items": [group], "is_current": True, "is_complete": True}
 
 
 @pytest.mark.usefixtures("log")

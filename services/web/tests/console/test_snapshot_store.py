@@ -1,4 +1,4 @@
-"""Tests of the cluster snapshots in a real Valkey, and of the sampler, which takes them only while a page asks for them.
+"""Tests of the cluster snapshots in a real Valkey, and of the sampler, which stores them only while a page asks for them.
 
 The sampler is the worker's thread that polls the Kafka cluster for the console's pages. In Valkey, the stream `kept` has the
 snapshots, the key `wanted` says that a page is asking, and `working` that the sampler is active. Stored data and messages call a
@@ -15,6 +15,7 @@ from typing import Any, Self
 import pytest
 from board_web.console import sampler, snapshot_store, snapshots
 from board_web.console.history import next_snapshot
+from board_web.console.offsets import store
 from board_web.console.sampler import Sampler
 from board_web.console.snapshots import Snapshot, encode, shown
 from board_web.live.feed import CLUSTER_CHANNEL
@@ -79,8 +80,9 @@ class FakeWatch:
 
 
 @pytest.fixture
-def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Run the sampler in a thread, against the fake watcher."""
+def sampling(client: Redis, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Run the sampler of a club's board in a thread, against the fake watcher."""
+    settings.MODE = "club"
     monkeypatch.setattr(sampler, "Watch", FakeWatch)
     monkeypatch.setattr(sampler, "IDLE_SECONDS", 0.05)
     monkeypatch.setattr(FakeWatch, "looks", 0)
@@ -109,6 +111,14 @@ def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, mo
     wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "the sampler to become idle")
     snapshot_count = FakeWatch.looks
     assert int(ask().cluster.cluster_id) > snapshot_count
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("sampling")
+def test_learners_board_records_offsets_while_nobody_looks(client: Redis, settings: Any) -> None:
+    settings.MODE = "learner"
+    wait_until(lambda: all(client.zcard(resolution.key) for resolution in store.RESOLUTIONS), "a sample in each resolution")
+    assert snapshot_store.last(client) is None
 
 
 @pytest.mark.full

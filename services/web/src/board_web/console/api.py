@@ -1,17 +1,21 @@
-"""The REST API endpoint with the consumer groups' offsets and lag, from the snapshot that the console's pages show."""
+"""The REST API endpoint with the consumer groups' offsets, progress and history, as the console's pages show them."""
 
 from typing import Any
 
 from django.http import HttpRequest
-from drf_spectacular.utils import extend_schema
+from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import serializers
 from rest_framework.exceptions import NotAuthenticated, NotFound, PermissionDenied
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest.parsing import query_of
+from tinykraft_cluster.progress import Status, assess
 from tinykraft_cluster.values import Group, total_lag
 
 from board_web.console import access, snapshots
+from board_web.console.offsets.serializers import HistoryQuery, SeriesOutput
+from board_web.console.offsets.series import History, recent_samples
 from board_web.site import mode
 from board_web.ui.reading import reader_of
 
@@ -26,15 +30,34 @@ class PositionOutput(serializers.Serializer[Any]):
     lag = serializers.IntegerField(allow_null=True, help_text="The records left to read. Null if one of the offsets is.")
 
 
+class ProgressOutput(serializers.Serializer[Any]):
+    status = serializers.CharField(help_text=f"One of {', '.join(Status)}.")
+    produced_per_second = serializers.FloatField(allow_null=True, help_text="The average of the last ten seconds.")
+    consumed_per_second = serializers.FloatField(allow_null=True, help_text="Both rates are null until there are two samples.")
+    seconds_left = serializers.FloatField(allow_null=True, help_text="Until a group that is catching up has no lag.")
+    stuck_at = PositionOutput(allow_null=True, help_text="A stuck group does not get past the record at this committed offset.")
+
+
 class GroupOutput(serializers.Serializer[Any]):
     group_id = serializers.CharField()
     state = serializers.CharField(help_text="Kafka's name for it, such as Stable or Empty.")
     member_count = serializers.IntegerField(allow_null=True)
     lag = serializers.SerializerMethodField(help_text="The sum for the partitions with a committed offset. Null if unknown.")
     partitions = PositionOutput(source="positions", many=True)
+    progress = serializers.SerializerMethodField()
+    history = serializers.SerializerMethodField()
 
     def get_lag(self, group: Group) -> int | None:
         return total_lag(group.positions)
+
+    @extend_schema_field(ProgressOutput)
+    def get_progress(self, group: Group) -> dict[str, Any]:
+        return ProgressOutput(assess(group, self.context.get("samples", ()))).data
+
+    @extend_schema_field(SeriesOutput)
+    def get_history(self, group: Group) -> dict[str, Any] | None:
+        history: History | None = self.context.get("history")
+        return None if history is None else SeriesOutput(history.series(group, self.context["partition"])).data
 
 
 class GroupListOutput(serializers.Serializer[Any]):
@@ -46,18 +69,24 @@ class GroupListOutput(serializers.Serializer[Any]):
 class GroupsView(APIView):
     """Kafka's consumer groups."""
 
-    @extend_schema(operation_id="groups_list", responses=GroupListOutput)
+    @extend_schema(operation_id="groups_list", parameters=[HistoryQuery], responses=GroupListOutput)
     def get(self, request: Request) -> Response:
-        """The consumer groups with their offsets and lag. For whoever may see the console; staff send their token."""
+        """The consumer groups with offsets, progress and history. For whoever may see the console; staff send their token."""
         _require_console(request)
+        query = query_of(request, HistoryQuery)
         # An empty request selects the current snapshot: the pages' parameter `at` is not part of this route.
         snapshot = snapshots.shown(HttpRequest())
         output = {
-            "items": sorted(snapshot.cluster.groups.values(), key=lambda group: group.group_id),
+            "items": [group for name, group in sorted(snapshot.cluster.groups.items()) if query["group"] in ("", name)],
             "is_current": snapshot.is_current,
             "is_complete": snapshot.cluster.groups_complete,
         }
-        return Response(GroupListOutput(output).data)
+        context = {
+            "samples": recent_samples(snapshot),
+            "history": History(snapshot, query["seconds"]),
+            "partition": query["partition"],
+        }
+        return Response(GroupListOutput(output, context=context).data)
 
 
 def _require_console(request: Request) -> None:

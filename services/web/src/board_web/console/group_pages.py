@@ -2,15 +2,24 @@
 
 from dataclasses import dataclass
 
-from django.http import Http404, HttpRequest, HttpResponse
+from django.core.exceptions import BadRequest
+from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from servicekit.rest.problems import Unavailable
+from tinykraft_cluster.progress import Status, assess
+from tinykraft_cluster.samples import partition_name
 from tinykraft_cluster.values import SHARE, Group, total_lag
 
-from board_web.console import dead_letters, descriptions, snapshots
+from board_web.console import chart_library, dead_letters, descriptions, snapshots
 from board_web.console.access import readable
+from board_web.console.offsets.recorder import recorded_groups
+from board_web.console.offsets.serializers import HistoryQuery, SeriesOutput
+from board_web.console.offsets.series import History, recent_samples
+from board_web.site import mode
 
 ROWS_MAX = 100  # If a group has more partitions, those with the highest lag are shown.
+RANGES_SECONDS = (60, 300, 600, 3600, 6 * 3600, 24 * 3600)  # The choices for the chart.
+DEFAULT_RANGE_SECONDS = 300
 
 
 @dataclass(frozen=True)
@@ -19,6 +28,7 @@ class Summary:
 
     group: Group
     letters: int
+    status: Status = Status.UNKNOWN
 
     @property
     def lag(self) -> int | None:
@@ -37,7 +47,12 @@ def show_all(request: HttpRequest) -> HttpResponse:
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
     counts = dead_letters.counts(snapshot.cluster)
     all_groups = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
-    groups = [Summary(group, counts.get(name, 0)) for name, group in all_groups if wanted.lower() in name.lower()]
+    samples = recent_samples(snapshot)
+    groups = [
+        Summary(group, counts.get(name, 0), assess(group, samples).status)
+        for name, group in all_groups
+        if wanted.lower() in name.lower()
+    ]
     context = {
         "snapshot": snapshot,
         "groups": groups,
@@ -67,17 +82,39 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         }
         return render(request, "console/share_group.html", share_context)
     positions = sorted(details.positions, key=lambda position: -(position.lag or 0))[:ROWS_MAX]
+    positions.sort(key=lambda position: (position.topic, position.partition))
     context = {
         "snapshot": snapshot,
         "group": details,
-        "positions": sorted(positions, key=lambda position: (position.topic, position.partition)),
+        "positions": positions,
         "left_out": len(details.positions) - len(positions),
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
-        "is_rebalancing": details.state.endswith("Rebalance"),
+        "progress": assess(details, recent_samples(snapshot)),
+        "has_committed": any(position.committed is not None for position in details.positions),
         "is_reconciling": details.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
+        "partition_names": tuple(partition_name(position.topic, position.partition) for position in positions),
+        "ranges": RANGES_SECONDS,
+        "default_range": DEFAULT_RANGE_SECONDS,
+        "is_recorded": details in recorded_groups(snapshot.cluster),
+        "is_always_recorded": not mode.kafka_is_for_staff(),
+        "chart_version": chart_library.version(),
     }
     return render(request, "console/group.html", context)
+
+
+@readable
+def show_history(request: HttpRequest) -> HttpResponse:
+    """Return the data of a group's chart. The page cannot use the REST API for that, which takes no session cookie."""
+    query = HistoryQuery(data=request.GET)
+    if not query.is_valid():
+        raise BadRequest("; ".join(f"{name}: {errors[0]}" for name, errors in query.errors.items()))
+    snapshot = snapshots.shown(request)
+    name = query.validated_data["group"]
+    # A group keeps its history when it is deleted while its page is open.
+    group = snapshot.cluster.groups.get(name) or Group(name, "Dead", coordinator=-1)
+    history = History(snapshot, query.validated_data["seconds"])
+    return JsonResponse(SeriesOutput(history.series(group, query.validated_data["partition"])).data)
 
 
 @readable

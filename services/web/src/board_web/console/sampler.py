@@ -1,7 +1,9 @@
 """A component of the background worker that polls the Kafka cluster and stores snapshots for the console's pages (ADR 0031).
 
-While somebody views the console, it takes two snapshots a second, or one if nothing has changed for a while. Otherwise it only
+While somebody views the console, it takes two snapshots a second, or one if nothing has changed for a while. Otherwise it
 publishes which brokers are up, for the status line of every page: each second while any page is open, and else every few seconds.
+Each snapshot is also recorded in the history of offsets. On a learner's board, one is taken for that every five seconds even
+without viewers (ADR 0176).
 """
 
 import asyncio
@@ -22,7 +24,9 @@ from tinykraft_cluster.values import Cluster
 from board_web.console import snapshot_store
 from board_web.console.brokers import security
 from board_web.console.history import has_changed, next_snapshot
-from board_web.console.snapshots import Snapshot, decode, encode
+from board_web.console.offsets.recorder import Recorder
+from board_web.console.snapshots import LAG_SECONDS, Snapshot, decode, encode
+from board_web.site import mode
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
@@ -42,6 +46,7 @@ class Sampler:
     def __init__(self, *, leader_only: bool = False) -> None:
         self._leader_only = leader_only
         self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
+        self._recorder = Recorder(self._valkey)
         self._last: Snapshot | None = None
         self._stored_ms = 0  # The wall-clock time of the last stored snapshot. The times below are monotonic.
         self._changed_at = 0.0  # When the cluster last changed.
@@ -60,7 +65,7 @@ class Sampler:
         async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:  # The client that polls the brokers.
             while not stop.is_set():
                 if await self._is_standby():
-                    self._last = None  # If this replica takes over, `_sample` then loads the former leader's last snapshot.
+                    self._last = None  # If this replica takes over, it then loads the former leader's last snapshot.
                     await asyncio.sleep(IDLE_SECONDS)
                     continue
                 try:
@@ -82,7 +87,12 @@ class Sampler:
         """Publish which brokers are up if that is due, and wait. Return whether a console page wants a snapshot."""
         self._stored_ms = 0  # Makes `_sample` store its next snapshot even if nothing has changed.
         now = time.monotonic()
-        idling.sleep(now, self._asked_at + UNSEEN_SECONDS - now)  # Any open page keeps the worker awake.
+        pause_seconds = min(self._asked_at + UNSEEN_SECONDS - now, self._seconds_until_recording())
+        idling.sleep(now, pause_seconds)  # Any open page keeps the worker awake.
+        if self._seconds_until_recording() <= 0:
+            self._last = await self._take_snapshot(watch)
+            self._asked_at = time.monotonic()
+            return snapshot_store.sleep(self._valkey, IDLE_SECONDS, _brokers_up(self._last))
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers=None)  # Ends early if a console page wakes it.
         self._asked_at = time.monotonic()
@@ -91,9 +101,16 @@ class Sampler:
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
-    async def _sample(self, watch: Watch) -> bool:
-        """Take and store one snapshot. Return whether a page wants another."""
-        started_at = time.monotonic()
+    def _seconds_until_recording(self) -> float:
+        """Return the time until the history needs a snapshot although nobody looks. On a club's board it never does."""
+        if mode.kafka_is_for_staff():
+            return math.inf
+        interval, elapsed_seconds = divmod(time.time(), LAG_SECONDS)
+        is_recorded = self._last is not None and self._last.at_ms // 1000 // LAG_SECONDS == interval
+        return LAG_SECONDS - elapsed_seconds if is_recorded else 0.0
+
+    async def _take_snapshot(self, watch: Watch) -> Snapshot:
+        """Poll the cluster, record its offsets, and return the snapshot that follows the last one."""
         cluster, hangs = None, False  # `hangs`: the requests timed out, as opposed to being refused.
         try:
             cluster = await watch.snapshot()
@@ -101,14 +118,22 @@ class Sampler:
             hangs = error.hangs
         if self._last is None:
             self._last = self._last_stored()
-        snapshot = next_snapshot(self._last, int(time.time() * 1000), cluster, hangs=hangs)
+        now_ms = int(time.time() * 1000)
+        if cluster is not None:
+            with suppress(RedisError):  # A full Valkey leaves a gap in the history, but must not stop the status line.
+                self._recorder.record(now_ms, cluster)
+        return next_snapshot(self._last, now_ms, cluster, hangs=hangs)
+
+    async def _sample(self, watch: Watch) -> bool:
+        """Take and store one snapshot. Return whether a page wants another."""
+        started_at = time.monotonic()
+        snapshot = await self._take_snapshot(watch)
         is_new = self._last is None or has_changed(self._last, snapshot)
         self._changed_at = started_at if is_new else self._changed_at
         # Pages trust a stored snapshot for HELD_MS, so an unchanged one is stored again after half of that time.
         must_store = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2
         self._last = snapshot
-        brokers = {str(node_id): broker.alive for node_id, broker in snapshot.cluster.brokers.items()}
-        is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if must_store else None, brokers)
+        is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if must_store else None, _brokers_up(snapshot))
         self._stored_ms = snapshot.at_ms if must_store else self._stored_ms
         await self._pause(watch, started_at, snapshot.cluster)
         return is_wanted
@@ -133,6 +158,10 @@ class Sampler:
             with suppress(TimeoutError):
                 async with asyncio.timeout(max(0.0, started_at + interval - time.monotonic())):
                     await watch.disturbed.wait()  # Set when a broker closes its connection.
+
+
+def _brokers_up(snapshot: Snapshot) -> dict[str, bool]:
+    return {str(node_id): broker.alive for node_id, broker in snapshot.cluster.brokers.items()}
 
 
 def make_sampler() -> Sampler:

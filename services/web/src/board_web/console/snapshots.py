@@ -91,6 +91,11 @@ def _valkey(url: str) -> Redis:
     return snapshot_store.connect(url)
 
 
+def valkey() -> Redis:
+    """Return the client with which this process's pages read snapshots and the history of offsets."""
+    return _valkey(settings.VALKEY_URL)
+
+
 def shown(request: HttpRequest) -> Snapshot:
     """Return the current snapshot, or that of `?at=`: a time in milliseconds, relative to now if it is negative.
 
@@ -98,9 +103,8 @@ def shown(request: HttpRequest) -> Snapshot:
     """
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
-    valkey = _valkey(settings.VALKEY_URL)
     try:
-        found = snapshot_store.newest(valkey) if at_ms is None else snapshot_store.at(valkey, at_ms)
+        found = snapshot_store.newest(valkey()) if at_ms is None else snapshot_store.at(valkey(), at_ms)
         if found is None:
             raise Unavailable("nobody has looked at the cluster; does the worker of this service run?")
         snapshot = decode(found.data)
@@ -119,7 +123,7 @@ def shown(request: HttpRequest) -> Snapshot:
 def past(at_ms: int) -> Snapshot | None:
     """Return the snapshot at this time, or else the oldest one. Return None if there is none."""
     try:
-        found = snapshot_store.at(_valkey(settings.VALKEY_URL), at_ms)
+        found = snapshot_store.at(valkey(), at_ms)
         return None if found is None else decode(found.data)
     except (RedisError, ValueError):
         return None

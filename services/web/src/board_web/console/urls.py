@@ -5,6 +5,7 @@ from django.urls import path
 
 from board_web.console import (
     api,
+    chart_library,
     dead_letter_pages,
     group_pages,
     journey_pages,
@@ -25,6 +26,8 @@ urlpatterns = [
     path("console/groups", declare(Rule.SITE, group_pages.show_all), name="groups"),
     # The name of a group may contain any character.
     path("console/groups/<path:group>", declare(Rule.SITE, group_pages.show), name="group"),
+    path("console/history", declare(Rule.SITE, group_pages.show_history), name="history"),
+    path("console/chart.js", declare(Rule.SITE, chart_library.serve), name="chart-library"),
     path("console/queues", declare(Rule.SITE, queue_pages.show), name="queues"),
     path("console/transactions", declare(Rule.SITE, transaction_pages.show), name="transactions"),
     path("console/quorum", declare(Rule.SITE, group_pages.show_quorum), name="quorum"),

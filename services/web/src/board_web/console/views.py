@@ -1,11 +1,13 @@
-"""The console's front page: a map of the Kafka cluster's partitions and brokers, with its recent changes."""
+"""The console's front page: a diagram of the event flow, a map of partitions and brokers, and the cluster's recent changes."""
 
 from board_events.topics import TOPICS
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
-from board_web.console import descriptions, maps, snapshots
+from board_web.console import descriptions, diagram, maps, outboxes, snapshots
 from board_web.console.access import readable
+from board_web.console.offsets.series import recent_samples
+from board_web.site import mode
 
 
 @readable  # Admits whoever may read the console.
@@ -13,8 +15,12 @@ def show_map(request: HttpRequest) -> HttpResponse:
     """Show the map, with `?topic=` only for the topics whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()  # Empty means the default topics.
+    unsent = {} if "at" in request.GET else outboxes.counts.get()  # The outboxes have no history.
     context = {
         "snapshot": snapshot,
+        "diagram": diagram.draw(snapshot.cluster, recent_samples(snapshot), unsent),
+        "separators": diagram.SEPARATORS,
+        "is_always_recorded": not mode.kafka_is_for_staff(),
         "wanted": wanted,
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),

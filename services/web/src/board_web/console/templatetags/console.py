@@ -117,10 +117,15 @@ def _lag(group: str, history: tuple[int | None, ...], current_lag: int | None, i
     peak = max((lag or 0 for lag in history), default=0)
     x_step = 300 / (intervals - 1)
     samples = enumerate(history, intervals - len(history))  # A short history ends at the right edge too.
-    points = [f"{index * x_step:.0f},{38 - 36 * lag / peak:.0f}" for index, lag in samples if peak and lag is not None]
-    # Without any lag, draw a fixed flat line, so that the page needs no live update as time passes.
-    flat_line = "" if current_lag is None else "0,38 300,38"
-    context = {"group": group, "points": " ".join(points) or flat_line, "most": peak, "now": current_lag}
+    lines: list[list[str]] = [[]]
+    for index, lag in samples:
+        if lag is None:
+            lines.append([])  # Time without a sample is a gap between two lines.
+        else:
+            lines[-1].append(f"{index * x_step:.0f},{38 - 36 * lag / (peak or 1):.0f}")
+    # Each line repeats its first point, so that a single sample shows as a dot.
+    polylines = [" ".join([points[0], *points]) for points in lines if points]
+    context = {"group": group, "polylines": polylines, "most": peak, "now": current_lag}
     return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 

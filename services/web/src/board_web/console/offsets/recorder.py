@@ -1,0 +1,82 @@
+"""Turns the sampler's snapshots of the Kafka cluster into the history of offsets: samples, and markers of what happened."""
+
+from collections.abc import Iterator
+
+from board_events.topics import TOPICS
+from django.conf import settings
+from redis import Redis
+from tinykraft_cluster.changes import LeaderChanged, changes
+from tinykraft_cluster.progress import REBALANCING_STATES
+from tinykraft_cluster.samples import partition_name, sample_of
+from tinykraft_cluster.values import Cluster, Group, Member
+
+from board_web.console.history import GAP_MS
+from board_web.console.offsets import store
+from board_web.console.offsets.store import Marker
+
+# A sample has at most this many groups, and this many of their partitions together.
+GROUPS_MAX, POSITIONS_MAX = 50, 2000
+
+
+def by_importance(cluster: Cluster) -> list[Group]:
+    """Return the consumer groups in the order in which they get limited room: the board's own, those with members, the rest."""
+    own_groups = {*settings.REPLAYING, *settings.USERS_REPLAYING}
+    return sorted(
+        cluster.groups.values(), key=lambda group: (group.group_id not in own_groups, not group.members, group.group_id)
+    )
+
+
+def recorded_groups(cluster: Cluster) -> list[Group]:
+    """Return the groups that fit into a sample. A group is recorded whole or not at all, so that its totals are right."""
+    groups = []
+    room = POSITIONS_MAX
+    for group in by_importance(cluster)[:GROUPS_MAX]:
+        if len(group.positions) <= room:
+            groups.append(group)
+            room -= len(group.positions)
+    return groups
+
+
+class Recorder:
+    def __init__(self, valkey: Redis) -> None:
+        self._valkey = valkey
+        self._last_ms = 0
+        self._last_cluster = Cluster()
+        self._members: dict[str, frozenset[Member]] = {}  # Each group's members and assignments after its last rebalance.
+
+    def record(self, at_ms: int, cluster: Cluster) -> None:
+        """Store a sample in each resolution for which one is due, and what has happened since the last call."""
+        if at_ms - self._last_ms > GAP_MS:  # After a gap, the time of a change is unknown.
+            self._last_cluster, self._members = cluster, {}
+        groups = recorded_groups(cluster)
+        due = [resolution for resolution in store.RESOLUTIONS if _step(resolution, at_ms) != _step(resolution, self._last_ms)]
+        markers = [*self._rebalances(at_ms, cluster, groups), *self._leader_changes(at_ms, cluster, groups)]
+        self._last_ms, self._last_cluster = at_ms, cluster
+        if due:
+            store.add_sample(self._valkey, sample_of(cluster, at_ms, groups, TOPICS), due)
+        store.add_markers(self._valkey, markers)
+
+    def _rebalances(self, at_ms: int, cluster: Cluster, groups: list[Group]) -> Iterator[Marker]:
+        """Yield a marker for each finished rebalance. It is found by its result, since most are over between two snapshots."""
+        if cluster.groups_complete:
+            self._members = {name: members for name, members in self._members.items() if name in cluster.groups}
+        for group in groups:
+            if group.state in REBALANCING_STATES:
+                continue
+            members = frozenset(group.members)
+            if members != self._members.get(group.group_id, members):
+                yield Marker(at_ms, "rebalance", group=group.group_id, member_count=group.member_count)
+            self._members[group.group_id] = members
+
+    def _leader_changes(self, at_ms: int, cluster: Cluster, groups: list[Group]) -> Iterator[Marker]:
+        consumed = {(position.topic, position.partition) for group in groups for position in group.positions}
+        for change in changes(self._last_cluster, cluster):
+            if isinstance(change, LeaderChanged) and (change.topic, change.partition) in consumed:
+                yield Marker(
+                    at_ms, "leader_change", partition=partition_name(change.topic, change.partition), leader=change.after
+                )
+
+
+def _step(resolution: store.Resolution, at_ms: int) -> int:
+    """Return the number of the resolution's interval in which this time lies."""
+    return at_ms // 1000 // resolution.step_seconds

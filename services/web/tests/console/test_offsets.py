@@ -1,0 +1,161 @@
+"""The history of offsets in a real Valkey, and the diagram, the group's page and the REST API that show it."""
+
+import random
+import re
+import time
+from dataclasses import replace
+
+import pytest
+from board_web.console import diagram, snapshot_store, snapshots
+from board_web.console.offsets import recorder, store
+from board_web.console.offsets.recorder import Recorder
+from board_web.console.offsets.series import History
+from board_web.console.snapshots import Snapshot
+from board_web.console.templatetags.console import lag_line
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position
+
+pytestmark = pytest.mark.full
+GROUP = "<b>team/a"
+
+
+def cluster(*logs, leader=1, members="m", state="Stable"):
+    """Return a cluster in which GROUP reads the topic `orders`. Each log is (committed offset, end offset)."""
+    positions = tuple(Position(GROUP, "orders", index, *log, "m", seconds_behind=60.0) for index, log in enumerate(logs))
+    group = Group(GROUP, state, 1, tuple(Member(name, "c", "h") for name in members), positions)
+    partitions = {("orders", n): Partition("orders", n, leader, leader, (1,), (1,), log_end=log[1]) for n, log in enumerate(logs)}
+    brokers = {1: Broker(1, "localhost", 1, fenced=False, answers=True)}
+    return Cluster("c", brokers, None, partitions, {GROUP: group}, groups_complete=True)
+
+
+@pytest.fixture
+def valkey(server, monkeypatch):
+    monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 60)
+    with snapshot_store.connect(server.url) as client:
+        monkeypatch.setattr(snapshots, "_valkey", lambda url: client)
+        client.flushall()
+        yield client
+
+
+@pytest.fixture
+def record(valkey, monkeypatch, settings):
+    """Return a function that records clusters by their time in seconds from now, and makes the pages show the last."""
+    settings.MODE = "learner"
+    now_ms = int(time.time() * 1000)
+
+    def record(clusters):
+        writer = Recorder(valkey)
+        for second, state in clusters.items():
+            writer.record(now_ms + second * 1000, state)
+        snapshot = Snapshot(now_ms, state, now_ms)
+        monkeypatch.setattr(snapshots, "shown", lambda request: snapshot)
+        return snapshot
+
+    return record
+
+
+def series(snapshot, seconds=60, partition=""):
+    return History(snapshot, seconds).series(snapshot.cluster.groups[GROUP], partition)
+
+
+def test_history_continues_after_a_restart_with_a_gap(record):
+    record({-50: cluster((1, 2)), -45: cluster((1, 3))})
+    snapshot = record({0: cluster((1, 9), leader=2, members="other")})
+    assert [point.lag for point in series(snapshot).points] == [1, 2, None, 8]
+    assert series(snapshot).markers == []
+
+
+def test_total_is_unknown_while_one_partition_is(record):
+    snapshot = record({-1: cluster((1, 2), (10, 20)), 0: cluster((1, 3), (10, None))})
+    assert [(p.committed_offset, p.log_end_offset, p.lag) for p in series(snapshot).points] == [(11, 22, 11), (11, None, None)]
+    assert [point.lag for point in series(snapshot, partition="orders-0").points] == [1, 2]
+
+
+def test_rebalances_and_new_leaders_are_marked_once(record):
+    logs = (1, 1), (1, 1)
+    joining = cluster(*logs, members="ab", state="PreparingRebalance")
+    snapshot = record(
+        {-3: cluster(*logs), -2: joining, -1: cluster(*logs, members="ab"), 0: cluster(*logs, members="ab", leader=2)}
+    )
+    rebalance, new_leader = series(snapshot, partition="orders-1").markers
+    assert (rebalance.kind, rebalance.member_count, rebalance.at_ms) == ("rebalance", 2, snapshot.at_ms - 1000)
+    assert (new_leader.partition, new_leader.leader) == ("orders-1", 2)
+
+
+def test_a_day_is_kept_and_no_more(record, valkey):
+    snapshot = record({second: cluster((1, 2)) for second in range(-26 * 3600, 1, 120)})
+    assert [valkey.zcard(resolution.key) for resolution in store.RESOLUTIONS] == [6, 31, 721]
+    assert [point.lag for point in series(snapshot, store.DAY_SECONDS).points] == [1] * 721
+
+
+def test_history_of_a_large_group_is_bounded_in_bytes(record, valkey):
+    offsets = random.Random(1).sample(range(10**9), recorder.POSITIONS_MAX)
+    large = cluster(*((offset // 3, offset) for offset in offsets))
+    record(dict.fromkeys(range(-30, 1), large))
+    stored = valkey.zrange(store.RESOLUTIONS[0].key, 0, -1)
+    assert 1 < len(stored) < 31
+    assert sum(map(len, stored)) <= 1.01 * store.BYTES_MAX
+
+
+def test_recording_continues_when_the_clock_is_set_back(record, valkey):
+    snapshot = record({3600: cluster((1, 9)), 0: cluster((1, 2))})
+    assert [point.lag for point in series(snapshot).points] == [1]
+    assert valkey.zcard(store.RESOLUTIONS[0].key) == 1
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "sentence"),
+    [
+        ((5, 5), (5, 5), "the group has read to the end"),
+        ((0, 900), (300, 900), "reads 30 records a second and 0 arrive, so the lag of 600 will be gone in about 20 s."),
+        ((0, 100), (10, 900), "80 records arrive a second and the group reads 1.0, so the lag has grown to 890."),
+        ((7, 9), (7, 9), '<a href="/console/topics/orders/0/7">orders-0, offset 7</a>'),
+        ((7, 9), (7, None), "the lag cannot be measured"),
+    ],
+)
+def test_group_page_explains_the_lag(record, guest, before, now, sentence):
+    record({-10: cluster(before), 0: cluster(now)})
+    html = guest.client.get(f"/console/groups/{GROUP}", headers={"Accept-Language": "en"}).text
+    assert sentence in html
+    assert GROUP not in html
+
+
+def test_api_and_chart_have_the_same_history(record, guest):
+    record({-10: cluster((7, 9)), -5: cluster((7, 9)), 0: cluster((7, 29))})
+    query = {"group": GROUP, "seconds": 30, "partition": "orders-0"}
+    [group] = guest.client.get("/v1/console/groups", query).json()["items"]
+    assert (group["progress"]["status"], group["progress"]["produced_per_second"]) == ("stuck", 2)
+    assert group["progress"]["stuck_at"] == group["partitions"][0]
+    assert [point["lag"] for point in group["history"]["points"]] == [2, 2, 22]
+    assert guest.client.get("/console/history", query).json() == group["history"]
+    assert guest.client.get("/v1/console/groups?group=other").json()["items"] == []
+
+
+@pytest.mark.parametrize("path", ["/v1/console/groups", "/console/history"])
+@pytest.mark.parametrize("query", ["seconds=0", "seconds=86401", "seconds=soon", "partition=0"])
+def test_bad_query_is_refused(record, guest, path, query):
+    record({0: cluster((1, 1))})
+    assert guest.client.get(f"{path}?{query}").status_code == 400
+
+
+def test_diagram_shows_a_users_own_group_and_topic(record, guest):
+    record({-10: cluster((5, 5)), -2: cluster((5, 34)), 0: cluster((5, 35))})
+    html = guest.client.get("/console", headers={"Accept-Language": "en"}).text
+    column = html.partition('data-key="orders"')[2]
+    assert "3.0 events/s" in column
+    assert f'class="arrived" width="{diagram.width_of(1)}%"' in column
+    assert f'<circle cx="{diagram.width_of(30)}%"' in column
+    assert GROUP not in html
+
+
+def test_abandoned_groups_do_not_displace_a_running_one():
+    running = cluster((1, 1))
+    abandoned = {str(number): Group(str(number), "Empty", 1) for number in range(20)}
+    drawn = diagram.draw(replace(running, groups=abandoned | running.groups), [], {})
+    assert GROUP in [reader.group for reader in drawn.readers]
+    assert drawn.more_groups == 21 - diagram.GROUPS_MAX
+
+
+def test_small_lag_chart_draws_no_line_through_a_gap():
+    html = lag_line(Snapshot(0, Cluster(), lags={GROUP: (1, 1, None, None, 2)}), GROUP)
+    heights = [set(re.findall(r",(\d+)", points)) for points in re.findall('points="(.*?)"', html)]
+    assert heights == [{"20"}, {"2"}]
