@@ -13,12 +13,14 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from itertools import count, cycle, islice
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from board_cli.drills import drill_lock
 from board_cli.drills.journal import Journal
+from board_web.console.offsets import store
 from board_web.console.snapshot_store import PREFIX
 from browser.visitor import BrowserMissing, Visitor, open_chromium
 from confluent_kafka import ElectionType
@@ -30,7 +32,7 @@ from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
 
 from bench.harness.requirements import NotRun
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report import board_table
 from bench.report.table import Figures
 
@@ -49,6 +51,8 @@ BOUNDS = {
     f"CPU for {MANY} viewers, busy, %": 15.0,
     f"CPU for {MANY} viewers, quiet, %": 1.0,
     "kill -9 to new leaders on the page, worst, s": 1.0,
+    "CPU for the history of offsets, idle, %": 0.5,
+    "memory for a day of that history, MB": 5.0,
 }
 # The page records the time itself, so that polling it adds no delay. A broker's column index is its node id.
 NOTE_NEW_LEADERS = """(killed) => {
@@ -107,9 +111,13 @@ def stop_sampler(board: EmbeddedBoard) -> None:
         wait_until(has_stopped, "a sampler that rests")
 
 
+def pids_of(board: EmbeddedBoard) -> list[int]:
+    return [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
+
+
 def cpu_percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, settle_seconds: int = SETTLE_SECONDS) -> float:
     """Return the CPU use of the whole board with `number` viewers, in percent of a core."""
-    pids = [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
+    pids = pids_of(board)
     if not number:
         stop_sampler(board)
     with viewers(board, number) as read:
@@ -139,6 +147,36 @@ def quiet(board: EmbeddedBoard, seconds: int) -> Figures:
     many = cpu_percent(board, MANY, count(), 4 * seconds, QUIET_SECONDS)
     without = cpu_percent(board, 0, count(), 2 * seconds)
     return {f"CPU for {MANY} viewers, quiet, %": many - without}
+
+
+def history(seconds: int) -> Figures:
+    """Measure an idle learner's board, which records the offsets, at the same time as an idle club's, which does not."""
+    with (
+        tempfile.TemporaryDirectory(prefix="board-bench-") as directory,
+        embedded_board(Path(directory, "learner"), environment={"BOARD_MODE": "learner"}) as learner,
+        embedded_board(Path(directory, "club"), environment={"BOARD_MODE": "club"}) as club,
+    ):
+        learner_pids, club_pids = pids_of(learner), pids_of(club)
+        time.sleep(6 * seconds)  # The workers stay awake for a while after their start.
+        before = cpu_seconds(learner_pids) - cpu_seconds(club_pids)
+        idle_seconds = 12 * seconds
+        time.sleep(idle_seconds)
+        after = cpu_seconds(learner_pids) - cpu_seconds(club_pids)
+        learner_mb, club_mb = (resident_mb([board.processes()["web worker"]["pid"]]) for board in (learner, club))
+        return {
+            "CPU for the history of offsets, idle, %": 100 * (after - before) / idle_seconds,
+            "memory for a day of that history, MB": learner_mb - club_mb + full_history_mb(learner),
+        }
+
+
+def full_history_mb(board: EmbeddedBoard) -> float:
+    """Fill each resolution with copies of the newest sample, and return the memory that they take in Valkey."""
+    with Redis(port=board.layout.valkey_port) as valkey:
+        newest = store.samples(valkey, store.RESOLUTIONS[0], 0, int(time.time() * 1000))[-1]
+        for resolution in store.RESOLUTIONS:
+            for age_seconds in range(resolution.kept_seconds, 0, -resolution.step_seconds):
+                store.add_sample(valkey, replace(newest, at_ms=newest.at_ms - 1000 * age_seconds), [resolution])
+        return sum(valkey.memory_usage(resolution.key, samples=0) for resolution in store.RESOLUTIONS) / 1e6
 
 
 def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
@@ -209,7 +247,8 @@ def measure(options: argparse.Namespace) -> list[Figures]:
         console.print("killing leaders")
         with Visitor(chromium, board.urls["web"]) as visitor:
             found.append(new_leaders(board, visitor.open("/console"), options.kills))
-    return found
+    console.print("recording offsets on an idle board")
+    return [*found, history(options.seconds)]
 
 
 def main(argv: list[str]) -> int:
