@@ -26,6 +26,7 @@ def config(board):
     yield config
     admin.delete_consumer_groups([GROUP])[GROUP].result(60)
     admin.delete_topics([TOPIC])[TOPIC].result(60)
+    wait_until(lambda: GROUP not in board.page("/console"), "a diagram without the group")
 
 
 def produce(config, count):
