@@ -66,9 +66,9 @@ class Outcome(StrEnum):
 class Excerpt:
     """Some records of a partition in offset order, with the partition's first offset and its high watermark.
 
-    Only `before(..., with_transactions=True)` includes markers in `records` and fills in the remaining fields: `last_stable` is
-    the last stable offset, and `producers` and `outcomes` map the offset of each transactional record to its producer id and its
-    `Outcome`.
+    Only `scan` and `before(..., with_transactions=True)` include markers in `records` and fill in the remaining fields:
+    `last_stable` is the last stable offset, and `producers` and `outcomes` map the offset of each transactional record to its
+    producer id and its `Outcome`.
     """
 
     log_start: int
@@ -105,8 +105,49 @@ async def before(
         else:
             size *= WIDER
     excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in entries))
-    if not with_transactions:
-        return excerpt
+    return await _with_transactions(connection, partition, excerpt, entries) if with_transactions else excerpt
+
+
+async def scan(connection: Connection, partition: TopicPartition, offset: int, count: int) -> tuple[Excerpt, int]:
+    """Return up to `count` records and markers from `offset` on, and the offset at which the next scan continues.
+
+    It stops early once the decompressed records have `FETCH_BYTES`. The log is read to its end when the returned offset is at
+    least the excerpt's `log_end`. Raises KafkaError if the broker does not lead the partition or refuses a fetch.
+    """
+    log_start, log_end = await _range(connection, partition)
+    entries: _Entries = deque()
+    next_offset = await _collect_first(connection, partition, range(max(offset, log_start), log_end), entries, count)
+    excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in entries))
+    return await _with_transactions(connection, partition, excerpt, entries), next_offset
+
+
+async def _collect_first(connection: Connection, partition: TopicPartition, span: range, entries: _Entries, count: int) -> int:
+    """Append the first records in a range of offsets to `entries`, and return the first offset that was not read."""
+    next_offset, bytes_left = span.stop, FETCH_BYTES  # If there is no batch, compaction has emptied the range.
+    async for header, batch in _batches(connection, partition, span):
+        for record in _decode_batch(header, batch):
+            if _last(record) < span.start:
+                continue
+            entries.append((record, header))
+            bytes_left -= _size(record)
+            if len(entries) >= count or bytes_left <= 0:
+                return _last(record) + 1
+        next_offset = header.next_offset
+    return next_offset
+
+
+def _size(record: Record | Unreadable | Marker) -> int:
+    if isinstance(record, Marker):
+        return 0
+    if isinstance(record, Unreadable):
+        return BATCH_BYTES_MAX  # Up to this much was decompressed in vain.
+    header_bytes = sum(1 + len(name) + len(value or b"") for name, value in record.headers)  # An empty header counts too.
+    return len(record.key or b"") + len(record.value or b"") + header_bytes
+
+
+async def _with_transactions(connection: Connection, partition: TopicPartition, excerpt: Excerpt, entries: _Entries) -> Excerpt:
+    """Add the last stable offset, and the producer and outcome of each transactional record."""
+    log_end = excerpt.log_end
     last_stable = min(log_end, await _offset(connection, partition, LATEST, READ_COMMITTED))
     batches = {record.offset: header for record, header in entries if header.is_transactional and not header.is_control}
     outcomes = await _outcomes(connection, partition, set(batches.values()), range(last_stable, log_end))
