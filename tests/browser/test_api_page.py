@@ -32,6 +32,8 @@ def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[...
     page.get_by_label("비밀번호").fill(PASSWORD)
     member.press("토큰 받기")  # "Get a token"
     expect(page.locator("[data-outcome=granted]")).to_be_visible()
+    page.reload()
+    expect(page.locator("[data-outcome=granted]")).to_be_visible()
 
     created = execute(page, page.locator("#operations-Posts-articles_create"), "POST")
     assert created.status == 201
@@ -51,6 +53,13 @@ def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[...
     expect(deletion.get_by_placeholder("article_id")).to_have_value(created.json()["id"])
     assert execute(page, deletion, "DELETE").status == 204
     assert [url for url in urls if not url.startswith(board.urls["web"])] == []
+
+    other_tab = page.context.new_page()
+    other_tab.goto(f"{board.urls['web']}/settings")
+    other_tab.locator("#account-menu form[data-drafts]").evaluate("logOut => logOut.requestSubmit()")
+    expect(page.locator("[data-outcome=forgotten]")).to_be_visible()
+    assert page.evaluate("sessionStorage.getItem('api-token')") is None
+    expect(page.locator(".authorize.unlocked")).to_be_visible()
 
 
 @pytest.fixture(scope="module")

@@ -1,13 +1,18 @@
-// Starts Swagger UI on /api, gets a token for it, and shows the event of a new post. The token is kept only in memory.
+// Starts Swagger UI on /api, gets a token for it, and shows the event of a new post.
+//
+// The token is kept in sessionStorage as { token, name, expiresAt, user }, where `user` is who was logged in, if anybody.
+// API_TOKEN, keptToken, dropToken and logOuts are from token.js, which is part of every page's script.
 
 const TIMEOUT_MS = 20_000;
 const CREATED = 201;
+const UNAUTHORIZED = 401;
 const STRICT = "handling=strict";
 // The path parameter that takes the id which a POST to each of these paths returns.
 const ID_PARAMETERS = { "/v1/articles": "article_id", "/v1/comments": "comment_id" };
 
 const form = document.getElementById("token-form");
 let swagger;
+let expiryTimer;
 
 async function start() {
   const response = await fetch(document.getElementById("openapi").href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -39,11 +44,13 @@ async function start() {
     },
     responseInterceptor(result) {
       if (result.status === CREATED) fillInId(spec, ID_PARAMETERS[new URL(result.url).pathname], result.body?.id);
+      if (result.status === UNAUTHORIZED && result.body?.code?.startsWith("token_")) forgetToken("expired");
       return result;
     },
   });
   for (const tag of ["Posts", "Comments"]) swagger.layoutActions.show(["operations-tag", tag], true);
   document.getElementById("api-steps").hidden = false;
+  if (keptToken()) useToken(keptToken());
 }
 
 function showMissing(services) {
@@ -87,7 +94,16 @@ function boardPlugin({ React }) {
     return React.createElement("div", null, React.createElement(NewPost, { id }), response);
   };
 
+  // Swagger UI's dialog "Authorize" has a button "Logout".
+  const alsoDroppingToken = (logout) => (schemes) => {
+    dropToken();
+    clearTimeout(expiryTimer);
+    showOutcome("forgotten");
+    return logout(schemes);
+  };
+
   return {
+    statePlugins: { auth: { wrapActions: { logout: alsoDroppingToken } } },
     components: { BaseLayout: Layout, CopyToClipboardBtn: () => null },
     wrapComponents: { liveResponse: withNewPost, TextArea: withLabel, SyntaxHighlighter: focusable },
   };
@@ -117,9 +133,12 @@ async function getToken() {
   code.value = "";
   if (response.ok) {
     password.value = "";
-    swagger.preauthorizeApiKey("token", body.token);
-    swagger.layoutActions.show(["operations", "Posts", "articles_create"], true);
-    showOutcome("granted");
+    // The lifetime is measured on the server's clock, because this computer's may be wrong.
+    const lifetimeMs = Date.parse(body.expires_at) - (Date.parse(response.headers.get("Date")) || Date.now());
+    const { user } = document.documentElement.dataset;
+    const kept = { token: body.token, name: body.name, expiresAt: Date.now() + lifetimeMs, user };
+    sessionStorage.setItem(API_TOKEN, JSON.stringify(kept));
+    useToken(kept);
     return;
   }
   showOutcome(body.code, body.title);
@@ -129,12 +148,33 @@ async function getToken() {
   }
 }
 
+function useToken({ token, name, expiresAt }) {
+  swagger.preauthorizeApiKey("token", token);
+  swagger.layoutActions.show(["operations", "Posts", "articles_create"], true);
+  form.elements.name.value = name;
+  showOutcome("granted");
+  clearTimeout(expiryTimer);
+  expiryTimer = setTimeout(forgetToken, Math.max(0, expiresAt - Date.now()), "expired");
+}
+
+function forgetToken(outcome) {
+  if (!swagger?.authSelectors.authorized().size) return;
+  swagger.authActions.logout(["token"]);
+  showOutcome(outcome);
+}
+
+document.getElementById("forget-token").addEventListener("click", () => forgetToken("forgotten"));
+logOuts.addEventListener("message", () => forgetToken("forgotten"));
+// After a log-out, "back" can restore this page with the token still in its memory.
+addEventListener("pageshow", () => keptToken() || forgetToken("forgotten"));
+
 function showOutcome(outcome, reason = "") {
   const messages = [...document.getElementById("token-outcome").children];
   const other = messages.find((message) => message.dataset.outcome === "other");
   other.querySelector("span").textContent = reason;
   const shown = messages.find((message) => message.dataset.outcome === outcome) ?? other;
   for (const message of messages) message.hidden = message !== shown;
+  document.getElementById("forget-token").hidden = !keptToken();
 }
 
 form.addEventListener("submit", async (event) => {
