@@ -103,6 +103,27 @@ def test_open_partition_page_shows_new_records(visitor: NewVisitor, board: Embed
     assert newest_record.locator(".at").inner_text() != previous_position
 
 
+def test_search_continues_in_place_and_leads_to_a_whole_record(visitor: NewVisitor) -> None:
+    page = visitor(width=360, language="en").open("/console/topics/article-topic/search")
+    page.get_by_label("Event type").fill("article.created")
+    page.get_by_label("Event type").press("Enter")
+    page.wait_for_url("**/search?*")
+    places, more = page.locator("#results .line > a:first-child"), page.get_by_role("link", name="Continue the search")
+    more.click()
+    expect(places.nth(25)).to_be_visible()  # One step finds at most 25.
+    expect(page.get_by_role("button", name="Pause the search")).to_be_hidden()
+    assert len(set(places.all_inner_texts())) == places.count()
+    assert violations(page) == []
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+    page.locator("#results li:has(details) .line > a").first.click()
+    page.wait_for_url("**/article-topic/*/*")
+    # The page omits the value if the article service answers late.
+    wait_until(lambda: page.locator("#value").count() == 1 or not page.reload(), "the value")
+    expect(page.locator("#value")).to_contain_text('"type": "article.created"')
+    assert violations(page) == []
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+
+
 def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
     """Return the partition and offset of the post's last event, or an empty dict if there is none yet."""
     return dict(board.made("read-view", "GET", f"articles/{article_id}")["event"] or {})

@@ -80,6 +80,7 @@ def pattern_of(service: str, django_pattern: str) -> str:
 # Small pages, so that every list has cursors.
 QUERIES = {
     "web /search": "?q={word}",
+    "web /console/topics/{topic}/search": "?key={article_id}",
     "web /c/{comment_id}/reply": "?quote",
     "web /a/{article_id}/comments": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
@@ -275,7 +276,8 @@ CONSOLE = _routes(
     "web",
     """/console /console/topics /console/topics/{topic} /console/topics/{topic}/{partition} /console/groups
     /console/groups/{group} /console/queues /console/transactions /console/quorum /console/journey/{article_id} /console/outbox
-    /console/dead-letters /console/history /console/chart.js /v1/console/groups""",
+    /console/dead-letters /console/history /console/chart.js /v1/console/groups
+    /console/topics/{topic}/search /console/topics/{topic}/{partition}/{offset}""",
 )
 
 # Nobody else gets a 2xx.

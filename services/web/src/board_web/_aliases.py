@@ -2,7 +2,8 @@
 
 A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
 Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`,
-`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, and `pages.views.articles.PAGES_SEARCHED_MAX`.
+`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, `pages.views.articles.PAGES_SEARCHED_MAX`, and
+`markup.direction.with_visible_controls`.
 """
 
 ALIASES = {

@@ -195,8 +195,8 @@ def test_texts_are_withheld_while_their_service_is_down(
 
 
 @pytest.mark.full
-def test_dead_letter_reason_is_shown_only_to_staff(log: Any, guest: Any, join: Callable[..., Any]) -> None:
-    reason = secret()
+def test_dead_letter_reason_and_record_are_shown_only_to_staff(log: Any, guest: Any, join: Callable[..., Any]) -> None:
+    reason, value = secret(), secret()
     headers = {
         "dlt.reason": reason,
         "dlt.topic": "article-topic",
@@ -204,7 +204,40 @@ def test_dead_letter_reason_is_shown_only_to_staff(log: Any, guest: Any, join: C
         "dlt.offset": "0",
         "dlt.group": "read-view",
     }
-    log.write("article-topic.read-view.dlt", secret().encode(), "100", **headers)
+    offset = log.write("article-topic.read-view.dlt", value.encode(), "100", **headers)
     page = guest.get("/console/dead-letters")
     assert "read-view" in page.text and not secrets_in(page)
-    assert secrets_in(join("cheolsu", is_staff=True).get("/console/dead-letters")) == {reason}
+    staff, path = join("cheolsu", is_staff=True), f"/console/topics/article-topic.read-view.dlt/0/{offset}"
+    assert secrets_in(staff.get("/console/dead-letters")) >= {reason, value}  # Other tests have left dead letters too.
+    assert secrets_in(staff.get(path)) == {reason, value}
+    assert not secrets_in(guest.get(path))
+
+
+def found_by(visitor: Any, query: str) -> list[str]:
+    """Search article-topic, and return the paths of the matching records."""
+    page = visitor.get(f"/console/topics/article-topic/search?{query}")
+    assert page.status == 200
+    return re.findall(r'<a href="(/console/topics/article-topic/0/\d+)"', page.html)
+
+
+@pytest.mark.full
+def test_search_and_download_reveal_nothing_that_is_withheld(
+    story: Callable[[], Story], log: Any, guest: Any, join: Callable[..., Any], services: BoardServices
+) -> None:
+    post, foreign, header, staff = story(), secret(), secret(), join("cheolsu", is_staff=True)
+    title = post.row["title"]
+    log.write("article-topic", post.history.like(user_id="1928374655"), trace=header)
+    log.write("article-topic", json.dumps({"type": foreign}).encode(), foreign)
+    (path,) = found_by(guest, f"text={title}&key={post.row['id']}&type=article.created")
+    assert secrets_in(guest.get(path)) == post.texts
+    assert "correlationid" not in guest.get(f"{path}?format=text").html
+    assert [guest.get(f"{path}?download={part}").status for part in ("key", "value", "record")] == [403] * 3
+    for query in ("text=1928374655", f"text={header}", f"text={foreign}", f"key={foreign}", f"type={foreign}"):
+        assert (len(found_by(guest, query)), len(found_by(staff, query))) == (0, 1), query
+
+    post.row["hidden_reason"] = "spam"
+    assert (found_by(guest, f"text={title}"), found_by(staff, f"text={title}")) == ([], [path])
+    assert not secrets_in(guest.get(path))
+    # Without the service, a search would pass over public records.
+    services.down = {"article"}
+    assert guest.get(f"/console/topics/article-topic/search?text={title}").status == 503

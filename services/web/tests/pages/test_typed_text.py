@@ -9,7 +9,8 @@ from collections.abc import Callable
 
 import pytest
 from board_services import BoardServices
-from board_web.console import contents
+from board_web.console import contents, formatting
+from board_web.console.templatetags.log import stored_text
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
@@ -45,10 +46,12 @@ def test_page_rejects_a_json_body_with_415(guest: Visitor) -> None:
     assert answer.status_code == 415 and b"application/x-www-form-urlencoded" in answer.content
 
 
-def test_console_formats_only_the_shown_part_of_a_record() -> None:
-    """The list ends with an object that cannot be serialized, so formatting all of it would fail."""
-    assert len(contents._indented([*range(1000), object()])) == contents.SHOWN_MAX + len(" …")
-    assert contents._pretty('"a\u202eb"'.encode()) == '"a\\u202eb"'
+def test_console_formats_only_the_shown_part_of_a_record(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The pieces end with an object that is no text, so formatting all of them would fail."""
+    monkeypatch.setattr(formatting, "_indented", lambda text: [*text, object()])
+    shown = formatting.as_json(str([*range(1000)]).encode(), contents.IN_LIST)
+    assert (len(shown.text), shown.is_truncated) == (contents.SHOWN_MAX, True)
+    assert stored_text("a\u202eb") == 'a<span class="token">\\u202e</span>b'
 
 
 def test_stored_control_characters_are_not_shown_in_a_line(join: Join, services: BoardServices) -> None:

@@ -10,25 +10,28 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_TEXTS, poll_text
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
-from tinykraft_cluster.records import Marker, Outcome, Unreadable
+from tinykraft_cluster.records import Excerpt, Marker, Outcome, Unreadable
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Comment
-from board_web.markup.direction import with_visible_controls
+from board_web.console.formatting import Formatted, Limits, as_json, as_text
 
 T = TypeVar("T", Article, Comment)
-SHOWN_MAX = 2000  # Longer keys and values are truncated to this many characters.
+SHOWN_MAX = 2000  # In a list, longer keys and values are truncated to this many characters.
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
+IN_LIST = Limits(SHOWN_MAX, BYTES_SHOWN_MAX, HEADERS_SHOWN_MAX)
+# For a record's own page. A value of 1 MiB, which is Kafka's default limit, fits in every format.
+WHOLE = Limits(characters=4 << 20, binary_bytes=1 << 20, headers=1000)
 
 _POLL = ("has_poll", "poll_text")
 _BY_AUTHOR = (*POST_TEXTS, *POST_ATTRIBUTES)
@@ -63,10 +66,10 @@ class Entry:
 
     offset: int
     timestamp_ms: int | None = None
-    key: str | None = None
+    key: Formatted | None = None
     type: str | None = None
-    value: str | None = None
-    headers: Sequence[tuple[str, str]] = ()
+    value: Formatted | None = None
+    headers: Sequence[tuple[Formatted, Formatted]] = ()
     article: Article | None = None
     comment_id: str | None = None
     last: int | None = None
@@ -74,6 +77,7 @@ class Entry:
     outcome: Outcome | None = None
     producer_id: int | None = None
     is_marker: bool = False
+    headers_left_out: int = 0
 
 
 @dataclass(frozen=True)
@@ -93,14 +97,44 @@ class Readable:
         return comment if comment is not None and comment["article_id"] == event.subject else None  # The subject is a post id.
 
 
-def entries(topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool) -> list[Entry]:
+def entries(
+    topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool, limits: Limits = IN_LIST
+) -> list[Entry]:
     """Convert records to entries, in the same order and with only what this reader may see."""
-    events = {record.offset: _event(topic, record) for record in records if isinstance(record, Record)}
-    readable = _readable([event for event in events.values() if event is not None])
+    events = [event_of(topic, record) if isinstance(record, Record) else None for record in records]
+    readable = _readable([event for event in events if event is not None])
     return [
-        _entry(raw, events[raw.offset], readable, for_staff=for_staff) if isinstance(raw, Record) else _without_contents(raw)
-        for raw in records
+        _entry(raw, event, readable, limits, for_staff=for_staff) if isinstance(raw, Record) else _without_contents(raw)
+        for raw, event in zip(records, events, strict=True)
     ]
+
+
+def with_outcome(entry: Entry, excerpt: Excerpt) -> Entry:
+    """Add the result of the entry's transaction, if it has one."""
+    if entry.offset not in excerpt.outcomes:
+        return entry
+    return replace(entry, outcome=excerpt.outcomes[entry.offset], producer_id=excerpt.producers[entry.offset])
+
+
+def stored_entry(record: Record, limits: Limits = IN_LIST) -> Entry:
+    """Return the entry with the record's raw key, value and headers, which only staff may see."""
+    headers = [(as_text(name.encode(), limits), as_text(value, limits)) for name, value in record.headers[: limits.headers]]
+    return Entry(
+        record.offset,
+        record.timestamp,
+        key=as_text(record.key, limits),
+        value=as_json(record.value, limits),
+        headers=headers,
+        headers_left_out=len(record.headers) - len(headers),
+    )
+
+
+def public_texts(events: Sequence[Envelope]) -> list[str | None]:
+    """Return the JSON that everybody may read of each event, or None. Raises Unavailable if a service cannot tell."""
+    readable = Readable(
+        _by_id(board.article_states, _ids(events, "article_id")), _by_id(board.comment_states, _ids(events, "comment_id"))
+    )
+    return [_public_text(event, readable.article_of(event), readable.comment_of(event)) for event in events]
 
 
 def _without_contents(record: Unreadable | Marker) -> Entry:
@@ -110,7 +144,7 @@ def _without_contents(record: Unreadable | Marker) -> Entry:
     return Entry(record.offset, record.timestamp, outcome=outcome, producer_id=record.producer_id, is_marker=True)
 
 
-def _event(topic: str, record: Record) -> Envelope | None:
+def event_of(topic: str, record: Record) -> Envelope | None:
     """Decode the board's event in a record. Return None for anything else, or if the event has the wrong topic or key."""
     try:
         event = decode(record.value)
@@ -141,24 +175,17 @@ def _by_id(request: Callable[[list[str]], list[T]], ids: list[str]) -> dict[str,
     return {item["id"]: item for item in request(ids)} if ids else {}
 
 
-def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_staff: bool) -> Entry:
-    """Build the entry that everybody may see. For staff, add the record's raw key, value and headers."""
+def _entry(record: Record, event: Envelope | None, readable: Readable, limits: Limits, *, for_staff: bool) -> Entry:
+    entry = stored_entry(record, limits) if for_staff else Entry(record.offset, record.timestamp)
+    if event is None:
+        return entry
     article, comment = readable.article_of(event), readable.comment_of(event)
-    public_entry = Entry(
-        record.offset,
-        record.timestamp,
-        key=None if event is None else event.subject,
-        type=None if event is None else event.type,
-        value=None if event is None else _public_text(event, article, comment),
-        article=article,
-        comment_id=None if comment is None or article is None else comment["id"],
-    )
-    if not for_staff:
-        return public_entry
-    headers = [(_truncated(name), _text(value) or "") for name, value in record.headers[:HEADERS_SHOWN_MAX]]
-    if len(record.headers) > HEADERS_SHOWN_MAX:
-        headers.append(("…", f"+{len(record.headers) - HEADERS_SHOWN_MAX}"))
-    return replace(public_entry, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
+    comment_id = None if comment is None or article is None else comment["id"]
+    entry = replace(entry, type=event.type, article=article, comment_id=comment_id)
+    if for_staff:
+        return entry
+    text = _public_text(event, article, comment)
+    return replace(entry, key=as_text(record.key, limits), value=None if text is None else as_json(text.encode(), limits))
 
 
 def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:
@@ -178,40 +205,4 @@ def _public_text(event: Envelope, article: Article | None, comment: Comment | No
         **({"republished": format_time(event.republished)} if event.republished is not None else {}),
         "data": {name: event.data[name] for name in PUBLIC[event.type] if name in event.data},
     }
-    return _indented(public_event)
-
-
-def _indented(value: Any) -> str:
-    """Format JSON, stopping after SHOWN_MAX characters: indentation can make deeply nested JSON a thousand times longer."""
-    text = ""
-    for piece in json.JSONEncoder(ensure_ascii=False, indent=2).iterencode(value):
-        text += piece
-        if len(text) > SHOWN_MAX:
-            break
-    return _truncated(text)
-
-
-def _pretty(value: bytes | None) -> str | None:
-    """Indent the value if it is JSON, and otherwise return it as text."""
-    try:
-        return _indented(json.loads(value or b"")).encode("utf-8").decode()  # Lone surrogates raise a ValueError here.
-    except (ValueError, RecursionError):
-        return _text(value)
-
-
-def _text(value: bytes | None) -> str | None:
-    """Decode bytes as UTF-8, or show them in hexadecimal if they are binary."""
-    if value is None:
-        return None
-    try:
-        text = value.decode("utf-8")
-    except UnicodeDecodeError:
-        text = "\0"  # Makes the test below treat the value as binary.
-    if any(character < " " and character not in "\t\r\n" for character in text[:SHOWN_MAX]):
-        ellipsis = " …" if len(value) > BYTES_SHOWN_MAX else ""
-        return f"0x {value[:BYTES_SHOWN_MAX].hex(' ')}{ellipsis}"
-    return _truncated(text)
-
-
-def _truncated(text: str) -> str:
-    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")  # Shows bidi control codes.
+    return json.dumps(public_event, ensure_ascii=False)

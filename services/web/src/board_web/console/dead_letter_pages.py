@@ -16,9 +16,10 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
-from board_web.console import dead_letters, snapshots
+from board_web.console import contents, dead_letters, snapshots
 from board_web.console.access import changed_by_staff, is_staff, readable
 from board_web.console.models import Decision
+from board_web.console.record_pages import shows_raw
 from board_web.ui.responses import see_other
 
 PATH = reverse_lazy("console:dead-letters")
@@ -37,7 +38,7 @@ def _page(
     snapshot = snapshots.shown(request)
     letters, is_complete = dead_letters.newest(snapshot.cluster)  # Incomplete if a broker is down.
     context = {
-        "letters": letters,
+        "letters": [(letter, _entry(request, letter)) for letter in letters],
         "is_complete": is_complete and snapshot.is_current,
         "done": request.GET.get("done"),
         "failed": failed,
@@ -47,6 +48,12 @@ def _page(
         "decisions": Decision.objects.select_related("by").order_by("-id")[:DECISIONS_SHOWN] if is_staff(request) else [],
     }
     return render(request, "console/letters.html", context, status=status)
+
+
+def _entry(request: HttpRequest, letter: dead_letters.DeadLetter) -> contents.Entry:
+    if letter.record is None or not shows_raw(request, letter.topic):
+        return contents.Entry(letter.offset)
+    return contents.stored_entry(letter.record)
 
 
 @changed_by_staff

@@ -33,7 +33,7 @@ EFFECT_FAILED = "the effect failed"
 
 @dataclass(frozen=True)
 class DeadLetter:
-    """A dead letter. `origin` is the address of the original record. `reason` may quote that record, so only staff see it."""
+    """A dead letter. `origin` is the address of the original record. Only staff may see `reason` and the copy, `record`."""
 
     topic: str
     topic_id: str
@@ -43,6 +43,7 @@ class DeadLetter:
     origin: Address | None
     at_ms: int
     reason: str
+    record: Record | None = None
 
     @property
     def handler_failed(self) -> bool:
@@ -141,7 +142,7 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> De
     if all(number.isascii() and number.isdigit() for number in (origin_index, origin_offset)):
         origin = partition.topic.removesuffix(f".{group}{SUFFIX}"), int(origin_index), int(origin_offset)
     address = partition.topic, partition.topic_id, partition.index, record.offset
-    return DeadLetter(*address, group, origin, at_ms=record.timestamp, reason=headers.get("dlt.reason", ""))
+    return DeadLetter(*address, group, origin, at_ms=record.timestamp, reason=headers.get("dlt.reason", ""), record=record)
 
 
 def find(cluster: Cluster, address: Address) -> DeadLetter | None:
@@ -155,6 +156,11 @@ def find(cluster: Cluster, address: Address) -> DeadLetter | None:
         raise Unavailable(f"the leader of {topic}-{number} does not answer")
     records = [record for record in excerpt.records if isinstance(record, Record)]
     return next((letter_of(partition, record, cluster.groups) for record in records if record.offset == offset), None)
+
+
+def decision_of(letter: DeadLetter) -> Decision | None:
+    """Return the decision that closed the dead letter, or None while it is open."""
+    return Decision.objects.filter(topic_id=letter.topic_id, partition=letter.partition, offset=letter.offset).first()
 
 
 def replay(letter: DeadLetter, user: User) -> None:

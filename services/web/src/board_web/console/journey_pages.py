@@ -7,7 +7,7 @@ the states of the cluster that the console has polled in the last ten minutes. T
 import json
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 
@@ -25,7 +25,7 @@ from tinykraft_wire.record.records import Record
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, Outbox, OutboxEvent
-from board_web.console import snapshots
+from board_web.console import failures, snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
 from board_web.console.snapshot_store import HELD_MS
@@ -52,6 +52,7 @@ class Step:
     why: str = ""
     group: str = ""
     lag: int | None = None
+    failure: failures.Failure | None = None
 
 
 @readable  # Admits whoever may read the console, the pages about the Kafka cluster.
@@ -70,13 +71,19 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if partition is not None:
         starts_ms = _search_starts(creation, outbox)
         records = ask_leader(newest.cluster, partition, lambda connection: _find(connection, partition, article_id, starts_ms))
+    steps = list(_steps(snapshot.cluster, partition, article, creation, records))
+    if partition is not None and records:
+        # A group also commits the offset of a record that it could not handle, so only its dead letters tell the difference.
+        groups = [step.group for step in steps if step.group and step.is_done]
+        failure_by_group = failures.find(newest.cluster, partition, records[0], groups, snapshot.at_ms)
+        steps = [replace(step, failure=failure_by_group.get(step.group)) for step in steps]
     context = {
         "snapshot": snapshot,
         "article": article,
         "partition": partition,
         "record": records[0] if records else None,
         "unsent": outbox["unsent"] if outbox is not None else None,
-        "steps": list(_steps(snapshot.cluster, partition, article, creation, records)),
+        "steps": steps,
     }
     return render(request, "console/_way.html" if "steps" in request.GET else "console/journey.html", context)
 

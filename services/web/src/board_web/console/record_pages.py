@@ -5,7 +5,7 @@ records. A live page is shared by all its viewers, so it shows only what everybo
 with the partition's offsets; `before` reads the one that ends before an offset.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
@@ -54,19 +54,18 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     }
     if response is not None:  # None if the partition's leader does not respond.
         excerpt, nearest = response
-        # Staff see raw keys and values, except for the arguments of Celery tasks.
-        for_staff = is_staff(request) and not is_live and not context["has_tasks"]
-        entries = [_with_outcome(entry, excerpt) for entry in contents.entries(topic, excerpt.records, for_staff=for_staff)]
+        for_staff = shows_raw(request, topic) and not is_live
+        entries = contents.entries(topic, excerpt.records, for_staff=for_staff)
+        entries = [contents.with_outcome(entry, excerpt) for entry in entries]
         # The last stable offset, if an open transaction holds it back.
         context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
-        context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_adjacent_pages(excerpt)}
+        context |= {"nearest": nearest, "entries": entries[::-1], **_adjacent_pages(excerpt)}
     return render(request, "console/records.html", context)
 
 
-def _with_outcome(entry: contents.Entry, excerpt: Excerpt) -> contents.Entry:  # Adds its transaction's result.
-    if entry.offset not in excerpt.outcomes:
-        return entry
-    return replace(entry, outcome=excerpt.outcomes[entry.offset], producer_id=excerpt.producers[entry.offset])
+def shows_raw(request: HttpRequest, topic: str) -> bool:
+    """Return whether this reader sees raw keys, values and headers. Staff do, except for the arguments of Celery tasks."""
+    return is_staff(request) and not queues.has_tasks(topic)
 
 
 def _neighbours(cluster: Cluster, partition: Partition) -> list[int]:

@@ -1,15 +1,29 @@
-"""Template filters that format timestamps and durations for the Kafka console."""
+"""Template filters that format timestamps, durations and stored text for the Kafka console."""
 
+import re
 from datetime import UTC, datetime
 
 from django import template
 from django.utils import timezone
-from django.utils.html import format_html
-from django.utils.safestring import SafeString
+from django.utils.html import escape, format_html
+from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import gettext as _
 
 register = template.Library()
 MINUTE, HOUR = 60, 3600
+# A browser would drop these characters, draw them as nothing or as a plain space, or let them reorder the text.
+_INVISIBLE = re.compile("[\r\x7f-\xa0\xad\u061c\u200b\u200e\u200f\u2028-\u202f\u2060-\u2069\ufeff]+")
+
+
+@register.filter
+def stored_text(text: str) -> SafeString:
+    """Escape a record's text for HTML. Invisible characters become JSON escapes, in a box that tells them from stored escapes."""
+
+    def boxed(run: re.Match[str]) -> str:
+        escapes = "".join(f"\\u{ord(character):04x}" for character in run[0])
+        return f'<span class="token">{escapes}</span>'
+
+    return mark_safe(_INVISIBLE.sub(boxed, escape(text)))  # noqa: S308 - the text is escaped
 
 
 @register.filter

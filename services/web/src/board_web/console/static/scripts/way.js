@@ -1,5 +1,5 @@
 // Fills in the event trace beside a post (console/_way.html). That asks the brokers, so it is fetched only when it is scrolled into
-// view, and again while a step waits. Without this file the link to the console remains.
+// view, and again while a step can change. Without this file the link to the console remains.
 "use strict";
 
 function followEvent(box) {
@@ -12,7 +12,7 @@ function followEvent(box) {
       const steps = response?.ok && new DOMParser().parseFromString(await response.text(), "text/html").querySelector(".way-steps");
       if (!steps) return;
       box.replaceChildren(steps);
-      if (!steps.querySelector(".waits")) return;
+      if (!steps.querySelector(".waits, .open, .unchecked")) return;
     }
     if (pauseMs <= LAST_PAUSE_MS) setTimeout(renew, pauseMs, 1.5 * pauseMs);
   }
