@@ -11,6 +11,8 @@ from board_web.console import (
     journey_pages,
     queue_pages,
     record_pages,
+    search_pages,
+    single_record_pages,
     topic_pages,
     transaction_pages,
     views,
@@ -23,6 +25,8 @@ urlpatterns = [
     path("console/topics", declare(Rule.SITE, topic_pages.show_all), name="topics"),
     path("console/topics/<str:topic>", declare(Rule.SITE, topic_pages.show), name="topic"),
     path("console/topics/<str:topic>/<int:partition>", declare(Rule.SITE, record_pages.show), name="partition"),
+    path("console/topics/<str:topic>/<int:partition>/<int:offset>", declare(Rule.SITE, single_record_pages.show), name="record"),
+    path("console/topics/<str:topic>/search", declare(Rule.SITE, search_pages.show), name="search"),
     path("console/groups", declare(Rule.SITE, group_pages.show_all), name="groups"),
     # The name of a group may contain any character.
     path("console/groups/<path:group>", declare(Rule.SITE, group_pages.show), name="group"),
