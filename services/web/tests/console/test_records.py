@@ -89,6 +89,15 @@ def test_search_misses_and_repeats_nothing_whichever_bound_ends_a_step(staff: Vi
             assert order(search_all(staff, "?text=")) == list(range(60)), name
 
 
+def test_an_unreadable_batch_is_reported_once(staff: Visitor, log: Any, broker: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    create(broker, "unreadable")
+    log.write("unreadable", b"x")
+    monkeypatch.setattr(records, "BATCH_RECORDS_MAX", 0)
+    for path in ("search?text=y", "0/0"):
+        page = staff.get(f"/console/topics/unreadable/{path}")
+        assert page.text.count("cannot be shown") == 1 and not next_query(page)
+
+
 def test_a_partition_without_a_leader_is_named_and_searched_later(staff: Visitor) -> None:
     with pytest.MonkeyPatch.context() as patch:
         take_leader(patch, ("numbers", 1))

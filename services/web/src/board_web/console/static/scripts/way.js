@@ -11,7 +11,8 @@ function followEvent(box) {
       const response = await fetch(box.dataset.way).catch(() => null);
       const steps = response?.ok && new DOMParser().parseFromString(await response.text(), "text/html").querySelector(".way-steps");
       if (!steps) return;
-      box.replaceChildren(steps);
+      // Replacing unchanged steps would take the focus from a link.
+      if (!steps.isEqualNode(box.firstChild)) box.replaceChildren(steps);
       if (!steps.querySelector(".waits, .open, .unchecked")) return;
     }
     if (pauseMs <= LAST_PAUSE_MS) setTimeout(renew, pauseMs, 1.5 * pauseMs);
