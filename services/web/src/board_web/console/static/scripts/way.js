@@ -18,6 +18,10 @@ function followEvent(box) {
     if (pauseMs <= LAST_PAUSE_MS) setTimeout(renew, pauseMs, 1.5 * pauseMs);
   }
 
+  // Fixing a handler takes longer than the pauses last, so an open dead letter is checked once whenever the reader returns.
+  const renewFailure = () => box.isConnected && box.querySelector(".open") && renew(Infinity);
+  for (const type of ["focus", "visibilitychange"]) addEventListener(type, renewFailure);
+
   const observer = new IntersectionObserver((entries) => {
     if (!entries.some(({ isIntersecting }) => isIntersecting)) return;
     observer.disconnect();
