@@ -94,7 +94,7 @@ services:
     entrypoint: [python3, -m, board_cli.compose.reloader, read-view]
   read-view-worker:
     <<: *reloading
-    entrypoint: [python3, -m, board_cli.compose.reloader, read-view]
+    entrypoint: [python3, -m, board_cli.compose.reloader, --drills, read-view]
   read-view-jobs:
     <<: *reloading
     entrypoint: [python3, -m, board_cli.compose.reloader, read-view]
@@ -105,7 +105,7 @@ services:
     entrypoint: [python3, -m, board_cli.compose.reloader, search]
   search-worker:
     <<: *reloading
-    entrypoint: [python3, -m, board_cli.compose.reloader, search]
+    entrypoint: [python3, -m, board_cli.compose.reloader, --drills, search]
 
   notification-migrate: *source
   notification:
@@ -113,4 +113,4 @@ services:
     entrypoint: [python3, -m, board_cli.compose.reloader, notification]
   notification-worker:
     <<: *reloading
-    entrypoint: [python3, -m, board_cli.compose.reloader, notification]
+    entrypoint: [python3, -m, board_cli.compose.reloader, --drills, notification]

@@ -172,7 +172,7 @@ services:
     image: board${BOARD_NUMBER:-}/read-view
     build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.1.0"] }
     environment: *kafka-client
-    volumes: &read-view-volumes [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
+    volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
     depends_on: { topics: *completed, valkey: *healthy, web-keys: *completed }
     ports: ["127.0.0.1:${READ_VIEW_PORT:-${BOARD_NUMBER:-}8004}:8000"]
 
@@ -180,8 +180,9 @@ services:
   read-view-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/read-view
+    entrypoint: *below-a-parent
     environment: *kafka-client
-    volumes: *read-view-volumes
+    volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro, drill-key:/drill-key:ro]
     depends_on: { topics: *completed, valkey: *healthy, web-keys: *completed, read-view: *started }
 
   # The stores, and the container that gives them and the brokers their scripts.
@@ -375,6 +376,7 @@ services:
   search-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/search
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -382,6 +384,7 @@ services:
       - public-keys:/keys/public:ro
       - search-client:/secrets:ro
       - search-password:/passwords/search:ro
+      - drill-key:/drill-key:ro
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
 
   notification-migrate:
@@ -414,6 +417,7 @@ services:
   notification-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/notification
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
@@ -421,6 +425,7 @@ services:
       - public-keys:/keys/public:ro
       - notification-client:/secrets:ro
       - notification-password:/passwords/notification:ro
+      - drill-key:/drill-key:ro
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
 
   # Writes the certificates and passwords into a volume for each recipient. Brokers and Valkey are replaced together with this

@@ -208,9 +208,11 @@ services:
   read-view-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/read-view
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     volumes:
       - public-keys:/keys/public:ro
       - read-view-client:/secrets:ro
+      - drill-key:/drill-key:ro
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
 
   read-view-jobs:
@@ -251,6 +253,7 @@ services:
   search-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/search
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -258,6 +261,7 @@ services:
       - public-keys:/keys/public:ro
       - search-client:/secrets:ro
       - search-password:/passwords/search:ro
+      - drill-key:/drill-key:ro
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
 
   notification-migrate:
@@ -289,6 +293,7 @@ services:
   notification-worker:
     <<: *worker
     image: board${BOARD_NUMBER:-}/notification
+    entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
@@ -296,6 +301,7 @@ services:
       - public-keys:/keys/public:ro
       - notification-client:/secrets:ro
       - notification-password:/passwords/notification:ro
+      - drill-key:/drill-key:ro
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
 
   # Writes the certificates and passwords into a volume for each recipient. Brokers and Valkey are replaced together with this

@@ -14,7 +14,7 @@ from .conftest import BROKERS, Project
 from .drilling import assert_as_claimed, latest_run, lessons_with_a_button, new_member
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
-WITH_PARENT = (*BROKERS, "broker-4", "popular", "popular-worker")
+WITH_PARENT = (*BROKERS, "broker-4", "popular", "popular-worker", "read-view-worker", "search-worker", "notification-worker")
 SET_MODE = "from board_web.site.current import current; current.change(mode={!r})"
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from string import Template
 
-from board_cli.compose.generator import DRILLED_SERVICE
+from board_cli.compose.generator import has_parent
 from board_cli.services import ROOT, Service
 
 FILE = ROOT / "docker-compose.dev.yml"
@@ -69,12 +69,12 @@ def _containers(service: Service) -> str:
     lines = [""]
     if service.database:
         lines.append(f"  {service.name}-migrate: *source")
-    containers = [service.name, f"{service.name}-worker"]
+    containers = {"server": service.name, "worker": f"{service.name}-worker"}
     if service.jobs:
-        containers.append(f"{service.name}-jobs")
-    for container in containers:
+        containers["jobs"] = f"{service.name}-jobs"
+    for role, container in containers.items():
         entrypoint = ["python3", "-m", "board_cli.compose.reloader"]
-        if container in (DRILLED_SERVICE, f"{DRILLED_SERVICE}-worker"):
+        if has_parent(service, role):
             entrypoint.append("--drills")
         entrypoint.append(service.name)
         lines.append(f"  {container}:")

@@ -359,7 +359,7 @@ def _container(service: Service, role: str) -> str:
         # Compose runs the image by its plain name, and the Helm chart by this further tag.
         tags = f'tags: ["{image}:{__version__}"]'
         lines.append(f"build: {{ context: @ROOT, target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
-    if _is_drilled(service, role):
+    if has_parent(service, role):
         lines.append("entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]")
     lines += _environment(service, role).splitlines()
     lines.append("volumes:")
@@ -381,8 +381,11 @@ def _environment(service: Service, role: str) -> str:
     return "environment:\n" + indent(variables, "  ") if variables else ""
 
 
-def _is_drilled(service: Service, role: str) -> bool:
-    return service.name == DRILLED_SERVICE and role in ("server", "worker")
+def has_parent(service: Service, role: str) -> bool:
+    """Return whether the container runs below a parent process, through which drills and the console's actions stop it."""
+    if role == "worker":
+        return service.group is not None
+    return role == "server" and service.name == DRILLED_SERVICE
 
 
 def _mounts(service: Service, role: str) -> list[str]:
@@ -395,7 +398,7 @@ def _mounts(service: Service, role: str) -> list[str]:
         mounts += ["data:/data", "ledger:/data/ledger"]
     if service.keys and role in ("server", "worker"):
         mounts.append("data:/data")  # Web stores its uploads here, where the backup command reads them.
-    if _is_drilled(service, role):
+    if has_parent(service, role):
         mounts.append("drill-key:/drill-key:ro")
     return mounts
 
