@@ -307,6 +307,7 @@ def _add_sample_and_verify_commands(add: Callable[[str, str], argparse.ArgumentP
     load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
     load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
     load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
+    load.add_argument("--no-wait", action="store_true", help="measure no delays, so that a stopped read-view slows nothing")
     verify = add("verify", "Compare the projections with the owning services and the load's ledger; exit 1 if they differ.")
     verify.add_argument("--forget-lost-files", action="store_true", help="remove the pictures whose files are missing")
     verify.add_argument(

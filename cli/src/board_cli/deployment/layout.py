@@ -164,6 +164,11 @@ class Layout:
         return self.data / "run" / "control-token"
 
     @property
+    def actions_file(self) -> Path:
+        """The list of the actions that were started from the console. Web looks for it beside the token."""
+        return self.control_token_file.with_name("actions.json")
+
+    @property
     def drill_directory(self) -> Path:
         """The lock, the journal and the report of the drills (`board_cli.drills.drill_lock`)."""
         return self.data / "drill"

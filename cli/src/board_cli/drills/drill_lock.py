@@ -11,6 +11,8 @@ import os
 import signal
 from dataclasses import dataclass, replace
 
+from board_lessons import actions
+
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
@@ -47,9 +49,14 @@ class DrillLock:
 def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> DrillLock:
     """Take the drill lock and begin a run; the caller releases the lock at its end.
 
-    Raises Busy if another drill is running, and CliError if a purge is running or the files cannot be written.
+    Raises Busy if another drill is running, and CliError if a purge or an action of the console is running, or the files
+    cannot be written.
     """
     held = take_bare(layout)
+    status = actions.read(layout.actions_file)
+    if status is not None and status.running:
+        held.release()
+        raise CliError("an action of the console is running, and would change the result: end it on the page /console/actions")
     try:
         report.begin(layout.drill_report, name, by=by, replicas=replicas)
     except OSError as error:

@@ -18,6 +18,7 @@ from board_cli.processes import container_parent
 
 TIMEOUT_SECONDS = 10.0
 HEARTBEAT_SECONDS = 2.0
+HEARTBEAT = b"\n"
 KEY_BYTES = 32
 Reply = dict[str, Any]
 
@@ -51,7 +52,7 @@ class Parents:
     def lease(self, service: str, action: str) -> Iterator[None]:
         """Keep a fault in effect during the block, with heartbeats from a thread."""
         with contextlib.ExitStack() as stack:
-            connections = [self._request(stack, service, address, {"action": action})[0] for address in self._addresses(service)]
+            connections = self.begin_lease(stack, service, action)
             is_over = threading.Event()
             heartbeats = threading.Thread(target=_send_heartbeats, args=(connections, is_over), daemon=True)
             heartbeats.start()
@@ -60,6 +61,10 @@ class Parents:
             finally:
                 is_over.set()
                 heartbeats.join()
+
+    def begin_lease(self, stack: contextlib.ExitStack, service: str, action: str) -> list[socket.socket]:
+        """Begin a fault that ends when `stack` closes. The caller sends heartbeats on the returned connections."""
+        return [self._request(stack, service, address, {"action": action})[0] for address in self._addresses(service)]
 
     def _addresses(self, service: str) -> list[str]:
         try:
@@ -87,4 +92,4 @@ def _send_heartbeats(connections: list[socket.socket], is_over: threading.Event)
     while not is_over.wait(HEARTBEAT_SECONDS):
         for connection in connections:
             with contextlib.suppress(OSError):  # The container has stopped, which the drill's next request reports.
-                connection.sendall(b"\n")
+                connection.sendall(HEARTBEAT)

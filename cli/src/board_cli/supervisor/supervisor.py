@@ -31,13 +31,16 @@ from board_cli.processes import newer_shape
 from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
-from board_cli.services import SERVICES
+from board_cli.services import SERVICES, Service
 from board_cli.startup import feature_levels, quorum_addresses, stores
 from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor import process_api
+from board_cli.supervisor.action_effects import StoppedChild
+from board_cli.supervisor.actions import Actions
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
+from board_cli.supervisor.http_server import Request, Response
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.supervisor.reloader_process import ReloaderProcess
@@ -102,7 +105,8 @@ class Supervisor:
             drill_lock.restore_dead(self.layout)  # Undoes the changes that a killed drill has left.
             self._start()
             with (
-                contextlib.closing(Control(self.layout, partial(process_api.respond, self._act))) as control,
+                contextlib.closing(Actions(self.layout, self._stop_worker)) as actions,
+                contextlib.closing(Control(self.layout, partial(self._respond, actions))) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
                 contextlib.closing(backups),
                 contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
@@ -114,6 +118,7 @@ class Supervisor:
                 self._save()
                 on_ready()
                 while True:
+                    actions.tick()
                     self._tick()
                     if self._reloader is not None:
                         self._reloader.tick()
@@ -302,6 +307,16 @@ class Supervisor:
                 child.has_shown_problem = True
                 self.say(f"{child.spec.name} is not ready: {newer_shape.with_commands(child.problem, child.spec.name)}")
 
+    def _respond(self, actions: Actions, request: Request) -> Response | None:
+        return actions.respond(request) or process_api.respond(self._act, request)
+
+    def _stop_worker(self, service: Service) -> StoppedChild:
+        """Stop a worker for an action of the console. Raises CliError to refuse."""
+        name = self.layout.process_of(f"{service.name} worker")
+        self._check_names(Action.STOP, [name])
+        self.say(f"stopping {name}, as the console has asked")
+        return StoppedChild(next(child for child in self.children if child.spec.name == name))
+
     def _act(self, action: Action, names: list[str]) -> None:
         """Begin to end these children. `_reap` starts them again, unless they are to stay down. Raises CliError to refuse."""
         children = [child for child in self.children if child.spec.name in names]
@@ -321,6 +336,9 @@ class Supervisor:
     def _check_request(self, action: Action, names: list[str]) -> None:
         if lock.holder(self.layout.drill_lock_file) is not None:
             raise CliError("a drill or a change of the brokers is running; try again when it has ended")
+        self._check_names(action, names)
+
+    def _check_names(self, action: Action, names: list[str]) -> None:
         for name in names:
             if not any(child.spec.name == name for child in self.children):
                 raise CliError(f"the board was started without {name}; run {PROGRAM} down, and start it again")
