@@ -287,7 +287,8 @@ FOR_STAFF = {
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
         /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
-        /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /a/{article_id}/announce""",
+        /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /a/{article_id}/announce
+        /console/actions/reset/{group} /console/actions/send/{topic}""",
     ),
     *_routes("notification", "/v1/notices/{article_id} /v1/internal/mail"),
 }
@@ -319,7 +320,7 @@ WITHOUT_TEXTS = {
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
         /mod/boards/{slug}/position /mod/sign-up/invitations/{invitation_id}/revoke /learn /learn/{number} /console/drills
-        /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset}""",
+        /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset} /console/actions""",
     ),
     *_routes(
         "article",

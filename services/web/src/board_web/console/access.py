@@ -17,7 +17,7 @@ from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.http.request import split_domain_port
 from django.shortcuts import render
-from django.views.decorators.http import require_POST, require_safe
+from django.views.decorators.http import require_http_methods, require_POST, require_safe
 
 from board_web.accounts.models import User
 from board_web.clients import reader
@@ -111,6 +111,11 @@ def readable(view: View[P]) -> View[P]:
 def changed_by_staff(view: StaffView[P]) -> View[P]:
     """Decorate a console view that changes something. It requires POST and staff, and receives the user."""
     return about_kafka(require_POST(_for_staff(view)))
+
+
+def form_for_staff(view: StaffView[P]) -> View[P]:
+    """Like `changed_by_staff`, for a view that also shows its form."""
+    return about_kafka(require_http_methods(["GET", "HEAD", "POST"])(_for_staff(view)))
 
 
 def _for_staff(view: StaffView[P]) -> View[P]:

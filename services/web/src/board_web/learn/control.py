@@ -1,4 +1,4 @@
-"""Client for the process supervisor's control port, which starts drills (failure experiments) and reports on them.
+"""Client for the process supervisor's control port, which runs drills (failure experiments) and the console's actions.
 
 Under Docker Compose, the container `drills` serves this port. A board in Kubernetes has none.
 """
@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
+from board_lessons import actions
 from django.conf import settings
 from servicekit.rest.problems import Unavailable
 
@@ -41,7 +42,7 @@ class Busy(Exception):
 
 
 class NotPossible(Exception):
-    """This board cannot run the drill; the message says why."""
+    """This board cannot run the drill or the action; the message says why."""
 
 
 def _port() -> Control | None:
@@ -54,14 +55,14 @@ def _port() -> Control | None:
     return port if is_on else None
 
 
-def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> Any:
+def _ask(control: Control, method: str, body: dict[str, Any] | None = None, path: str = "/run") -> Any:
     """Send a request to the supervisor. Raises Refused if it rejects it, and Unavailable if it is down."""
     try:
         token = control.token_file.read_text("ascii").strip()
     except OSError as error:
         raise Unavailable(f"the supervisor has left no token: {error.strerror}") from error
     headers = {"Authorization": f"Bearer {token}"}
-    return ask(method, f"{control.url}/run", body=body, headers=headers).body
+    return ask(method, f"{control.url}{path}", body=body, headers=headers).body
 
 
 def status() -> tuple[Run | None, list[str]]:
@@ -82,10 +83,32 @@ def latest() -> Run | None:
 
 def start(name: str, replicas: int, by: str) -> Run:
     """Start a drill. Raises Busy, NotPossible, or Unavailable if the supervisor is down."""
+    return Run(**_post("/run", {"name": name, "replicas": replicas, "by": by}))
+
+
+def action_status() -> actions.Status | None:
+    """Return the console's actions, or None unless this is a learner's own board. It reads a file, and sends no request."""
+    port = _port()
+    if port is None or mode.is_club() or settings.PUBLIC_URL or settings.PROXIES:
+        return None
+    return actions.read(port.token_file.with_name(actions.FILE_NAME))
+
+
+def start_action(kind: str, group: str) -> None:
+    """Raises what `start` does."""
+    _post("/actions/start", {"kind": kind, "group": group})
+
+
+def end_action(kind: str, group: str) -> None:
+    """Raises what `start` does."""
+    _post("/actions/end", {"kind": kind, "group": group})
+
+
+def _post(path: str, body: dict[str, Any]) -> Any:
     if (port := _port()) is None:
         raise NotPossible("this board has no control port")
     try:
-        return Run(**_ask(port, "POST", {"name": name, "replicas": replicas, "by": by}))
+        return _ask(port, "POST", body, path)
     except Refused as refusal:
         if refusal.status == HTTPStatus.CONFLICT:
             raise Busy from refusal

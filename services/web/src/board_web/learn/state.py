@@ -23,6 +23,7 @@ class Gate(StrEnum):
 
     SHELL: the drill is not offered on pages, so the visitor gets commands to copy. SILENT: the supervisor does not respond. BUSY:
     a drill is running. BROKEN: the cluster is not healthy. GUEST: the visitor has to sign up. FOR_STAFF: only staff may start it.
+    ACTING: an action of the console, such as sample traffic, is running.
     """
 
     SHELL = "shell"
@@ -30,6 +31,7 @@ class Gate(StrEnum):
     FOR_STAFF = "for-staff"
     MEMBER = FOR_STAFF  # An alias, kept because an earlier release used this name.
     BUSY = "busy"
+    ACTING = "acting"
     BROKEN = "broken"
     GUEST = "guest"
     OPEN = "open"
@@ -59,11 +61,18 @@ def find(request: HttpRequest, name: str) -> State:
         return State(Gate.SHELL, None, snapshot)
     if not access.may_start_drills(request):
         return State(Gate.FOR_STAFF, run, snapshot)
-    if run is not None and run.is_running:
-        return State(Gate.BUSY, run, snapshot)
+    if gate := _other_activity(run):
+        return State(gate, run, snapshot)
     if missing := _cluster_problems(snapshot.cluster if snapshot is not None and snapshot.is_current else Cluster()):
         return State(Gate.BROKEN, run, snapshot, missing)
     return State(Gate.GUEST if user_of(request) is None else Gate.OPEN, run, snapshot)
+
+
+def _other_activity(run: Run | None) -> Gate | None:
+    if run is not None and run.is_running:
+        return Gate.BUSY
+    actions = control.action_status()
+    return Gate.ACTING if actions is not None and actions.running else None
 
 
 def _cluster_problems(cluster: Cluster) -> tuple[str, ...]:
