@@ -16,7 +16,7 @@ KOREAN_PAGE = "docs/exercises.ko.md"
 @pytest.mark.quick
 def test_both_languages_have_the_same_steps_and_addresses() -> None:
     for way in (COMPOSE, PYTHON):
-        assert [len(steps) for steps in sections(way)] == [2, 4, 4, 4, 1]
+        assert [len(steps) for steps in sections(way)] == [2, 4, 4, 1, 1]
         assert sections(way, KOREAN_PAGE) == sections(way)
     address = re.compile(r"<http[^>]+>")
     assert address.findall((ROOT / KOREAN_PAGE).read_text("utf-8")) == address.findall((ROOT / PAGE).read_text("utf-8"))

@@ -180,15 +180,18 @@ def deliver_a_dead_letter(reader: Reader, staff: str, bug: str, logs: str, fix: 
     assert len(reader.get("/v1/search?q=kingfisher").json()["items"]) == 1
 
 
-def rewind_a_group(reader: Reader, stop: str, reset: str, start: str, logs: str) -> None:
-    reader.run(stop)
+def rewind_a_group(reader: Reader, logs: str) -> None:
+    page, reset_page = "/console/groups/popular", "/console/actions/reset/popular"
+    assert reader.submit(page, {"start": "stop:popular"}, "/console/actions").history
+    assert f'href="{reset_page}"' in reader.get(page).text
+    _wait(lambda: '<span data-live="members"></span>' in reader.get(reset_page).text, "a group without members")
     before = reader.get("/v1/popular").json()
     offsets = reader.offsets("popular")
     assert sum(offsets.values()) > 0
-    reader.run(reset)
+    assert reader.submit(reset_page, {}).history
     assert reader.offsets("popular") == dict.fromkeys(offsets, 0)
 
-    reader.run(start)
+    assert reader.submit(page, {"end": "stop:popular"}, "/console/actions").history
     _wait(lambda: not reader.has_lag("popular"), "the lag to go")
     assignment = _last_assignment(reader.run(logs))
     assert {partition: int(offset) for partition, offset in re.findall(r"(\S+) from (\d+)", assignment)} == offsets
