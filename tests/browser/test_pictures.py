@@ -75,7 +75,7 @@ def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board:
     # "is not a picture that can be uploaded"
     expect(page.locator(".attach .wrong")).to_contain_text("image.png: 게시판에 올릴 수 있는 사진이 아닙니다.")
     expect(text).to_have_value("남는 글")
-    assert ["400" in line for line in user.complaints] == [True]
+    assert ["status of 400" in line for line in user.complaints] == [True]
     user.complaints.clear()
     # The web process never loads the image decoder.
     assert "/PIL/" not in Path(f"/proc/{board.pid('web')}/maps").read_text("utf-8")

@@ -94,7 +94,7 @@ class Visitor:
     def _said(self, line: ConsoleMessage) -> None:
         """Record console errors, except for the page's own status: tests open pages that answer 4xx on purpose."""
         if line.type == "error" and line.location["url"] != self.page.url:
-            self.complaints.append(line.text)
+            self.complaints.append(f"{line.text} ({line.location['url']})")
 
     def open(self, path: str) -> Page:
         self.page.goto(path)

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
+from http import HTTPStatus
 
 from board_events import article as article_types
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS
@@ -23,7 +24,7 @@ from tinykraft_cluster.values import Cluster, Partition, Position, TopicPartitio
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
-from board_web.clients.http import part, part_or_none
+from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Outbox, OutboxEvent
 from board_web.console import failures, snapshots
 from board_web.console.access import readable
@@ -59,7 +60,13 @@ class Step:
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
     """Show the trace, or with `?steps` its short form. The article service rejects a post that the reader may not read."""
     outbox_future = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))  # Runs in a thread, while the post is fetched.
-    article = board.article_source(article_id, user_of(request))
+    try:
+        article = board.article_source(article_id, user_of(request))
+    except Refused as refusal:
+        if "steps" in request.GET and refusal.status == HTTPStatus.NOT_FOUND:
+            # An open page polls its post's trace, also just after the post is deleted. That ends the polling, and is no error.
+            return HttpResponse(status=HTTPStatus.NO_CONTENT)
+        raise
     people.add_names([article])
     snapshot = snapshots.shown(request)
     outbox = part_or_none(outbox_future)  # None if the article service is down or slow.
