@@ -27,6 +27,8 @@ def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(
         (lambda second: [(7, 7), (7, None)], Status.UNKNOWN),
         (lambda second: [(100 * second, 5000)], Status.CATCHING_UP),
         (lambda second: [(10 * second, 50 * second)], Status.FALLING_BEHIND),
+        (lambda second: [(7, 7), (None, 100 * second)], Status.UNKNOWN),
+        (lambda second: [(10 * second, None if second == 20 else 50 * second)], Status.FALLING_BEHIND),
         (lambda second: [(7, 8)], Status.STUCK),
         (lambda second: [(7, 8 + second)], Status.STUCK),
     ],
@@ -40,8 +42,9 @@ def test_consumer_that_commits_every_five_seconds_is_always_caught_up(seconds):
     assert progress_after(seconds, lambda second: [(second // 5 * 500, second * 100 + 50)]).status == Status.CAUGHT_UP
 
 
-def test_one_new_record_is_no_backlog():
-    assert progress_after(30, lambda second: [(7, 8 if second == 30 else 7)], ages=[0.2]).status == Status.CAUGHT_UP
+@pytest.mark.parametrize(("count", "age"), [(1, None), (50, 4.0)])
+def test_new_records_are_no_backlog(count, age):
+    assert progress_after(30, lambda second: [(7, 7 + count if second == 30 else 7)], ages=[age]).status == Status.CAUGHT_UP
 
 
 def test_time_left_counts_the_records_that_still_arrive():

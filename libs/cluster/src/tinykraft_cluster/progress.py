@@ -15,7 +15,7 @@ from tinykraft_cluster.values import Group, Position, total_lag
 REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 # A consumer with Kafka's default settings commits a record within this time after it has read it.
 COMMIT_SECONDS = 6.0
-# On a quiet topic, up to this many new records are no backlog.
+# A new record's age is unknown until it has been fetched. Up to this many such records are no backlog.
 FEW_RECORDS = 10
 # `assess` ignores older samples. This leaves room for a full window if samples are taken only every few seconds.
 RECENT_MS = 2 * WINDOW_MS
@@ -65,7 +65,11 @@ def assess(group: Group, samples: Sequence[Sample]) -> Progress:
         return replace(progress, status=Status.NO_MEMBERS)
     if window is not None and (position := _stuck_position(group, window)):
         return replace(progress, status=Status.STUCK, stuck_at=position)
-    return _with_trend(group, progress)
+    progress = _with_trend(group, progress)
+    # Lag is not defined without a committed offset, so the records that arrive in such a partition may be unread.
+    uncommitted = [_name(position) for position in group.positions if position.committed is None]
+    may_hide_lag = progress.status == Status.CAUGHT_UP and window is not None and window.produced(uncommitted) > 0
+    return replace(progress, status=Status.UNKNOWN) if may_hide_lag else progress
 
 
 def _with_trend(group: Group, progress: Progress) -> Progress:
@@ -74,11 +78,12 @@ def _with_trend(group: Group, progress: Progress) -> Progress:
     if lag is None:
         is_empty = bool(group.positions) and all(position.log_end == 0 for position in group.positions)
         return replace(progress, status=Status.CAUGHT_UP) if is_empty else progress
-    if lag <= FEW_RECORDS and not any(map(_is_late, group.positions)):
+    ages = [position.seconds_behind for position in group.positions if position.lag]
+    if not any(map(_is_late, group.positions)) and (None not in ages or lag <= FEW_RECORDS):
         return replace(progress, status=Status.CAUGHT_UP)
     if produced is None or consumed is None or produced == consumed == 0:
         return progress
-    # Under steady traffic, the records since the last commit always count as lag.
+    # Producers may give new records old timestamps, so the rates can also show that the lag is only what awaits its commit.
     records_between_commits = min(produced, consumed) * COMMIT_SECONDS
     if lag <= records_between_commits:
         return replace(progress, status=Status.CAUGHT_UP)
@@ -95,10 +100,10 @@ def _comparable(group: Group, samples: Sequence[Sample]) -> list[Sample]:
         sampled_group = sample.groups.get(group.group_id)
         if sampled_group is None or samples[-1].at_ms - sample.at_ms > RECENT_MS:
             continue
-        if sampled_group.is_stable == is_stable:
-            comparable.append(sample)
-        else:
+        if sampled_group.is_stable != is_stable:
             comparable.clear()
+        elif None not in sampled_group.lags.values():  # Without a partition's end, too few records would seem to arrive.
+            comparable.append(sample)
     return comparable
 
 
