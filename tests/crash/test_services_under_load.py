@@ -100,7 +100,8 @@ def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) ->
         client.flushall()
     assert_recovered(board)
     with valkey(board) as client:
-        keys = set(client.scan_iter(b"*", count=1000))
+        # The console's history of offsets is no projection, and cannot be made again.
+        keys = {key for key in client.scan_iter(b"*", count=1000) if not key.startswith(b"board_web:offsets:")}
         client.flushall()
         # The same documents, indexes and positions are there again.
         wait_until(lambda: keys <= set(client.scan_iter(b"*", count=1000)), "the projections built anew")

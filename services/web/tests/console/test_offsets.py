@@ -107,7 +107,7 @@ def test_recording_continues_when_the_clock_is_set_back(record, valkey):
     [
         ((5, 5), (5, 5), "the group has read to the end"),
         ((0, 900), (300, 900), "reads 30 records a second and 0 arrive, so the lag of 600 will be gone in about 20 s."),
-        ((0, 100), (10, 900), "80 records arrive a second and the group reads 1.0, so the lag has grown to 890."),
+        ((0, 100), (10, 900), "80 records arrive a second and the group reads 1.0, too few to clear the lag of 890."),
         ((7, 9), (7, 9), '<a href="/console/topics/orders/0/7">orders-0, offset 7</a>'),
         ((7, 9), (7, None), "the lag cannot be measured"),
     ],
@@ -145,6 +145,12 @@ def test_diagram_shows_a_users_own_group_and_topic(record, guest):
     assert f'class="arrived" width="{diagram.width_of(1)}%"' in column
     assert f'<circle cx="{diagram.width_of(30)}%"' in column
     assert GROUP not in html
+
+
+@pytest.mark.parametrize("name", ["", "billing\n"])
+def test_group_with_an_odd_name_breaks_no_page(record, guest, name):
+    record({0: replace(cluster(), groups={name: Group(name, "Empty", 1)})})
+    assert [guest.client.get(path).status_code for path in ("/console", "/console/groups", "/v1/console/groups")] == [200] * 3
 
 
 def test_abandoned_groups_do_not_displace_a_running_one():

@@ -80,6 +80,7 @@ class Diagram:
     topics: tuple[Topic, ...]
     readers: tuple[Reader, ...]
     more_groups: int
+    more_topics: int
 
 
 def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int | None]) -> Diagram:
@@ -87,12 +88,12 @@ def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int |
     groups = sorted(by_importance(cluster)[:GROUPS_MAX], key=lambda group: group.group_id)
     positions = [position for group in groups for position in group.positions]
     other_topics = sorted({position.topic for position in positions} - {*TOPICS})
-    topic_names = [*TOPICS, *other_topics][:TOPICS_MAX]
+    topic_names = [*TOPICS, *other_topics]
     rate_window, news_window = latest_window(samples), latest_window(samples, NEW_MS)
     readers = tuple(Reader(group.group_id, assess(group, samples), _has_read(group, news_window)) for group in groups)
     caught_up = {reader.group for reader in readers if reader.progress.status == Status.CAUGHT_UP}
     topics = []
-    for name in topic_names:
+    for name in topic_names[:TOPICS_MAX]:
         partitions = [cluster.partitions[key] for key in sorted(key for key in cluster.partitions if key[0] == name)]
         names = [partition_name(name, partition.index) for partition in partitions]
         producer = PRODUCERS.get(name, "")
@@ -106,7 +107,9 @@ def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int |
             more_partitions=len(partitions[PARTITIONS_MAX:]),
         )
         topics.append(topic)
-    return Diagram(tuple(topics), readers, more_groups=len(cluster.groups) - len(groups))
+    return Diagram(
+        tuple(topics), readers, more_groups=len(cluster.groups) - len(groups), more_topics=len(topic_names) - len(topics)
+    )
 
 
 def _log(cluster: Cluster, partition: Partition, positions: list[Position], caught_up: set[str], window: Window | None) -> Log:

@@ -91,7 +91,8 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
         "progress": assess(details, recent_samples(snapshot)),
-        "has_committed": any(position.committed is not None for position in details.positions),
+        "has_committed": bool(positions) and all(position.committed is not None for position in details.positions),
+        "knows_ends": all(position.log_end is not None for position in details.positions),
         "is_reconciling": details.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
         "partition_names": tuple(partition_name(position.topic, position.partition) for position in positions),
         "ranges": RANGES_SECONDS,

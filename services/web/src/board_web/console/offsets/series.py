@@ -75,6 +75,8 @@ class History:
         step_ms = self._resolution.step_seconds * 1000
         points: list[Point] = []
         for sample in self._samples:
+            if group.group_id not in sample.groups:
+                continue
             if points and sample.at_ms - points[-1].at_ms > step_ms + LATE_MS:
                 points.append(Point(points[-1].at_ms + step_ms))
             points.append(_point(sample, group.group_id, partition))
@@ -84,9 +86,7 @@ class History:
 
 
 def _point(sample: Sample, group_id: str, partition: str) -> Point:
-    group = sample.groups.get(group_id)
-    if group is None:
-        return Point(sample.at_ms)
+    group = sample.groups[group_id]
     names = [partition] if partition else list(group.committed)
     return Point(
         sample.at_ms,
