@@ -2,8 +2,7 @@
 
 A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
 Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`,
-`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, `pages.views.articles.PAGES_SEARCHED_MAX`, and
-`markup.direction.with_visible_controls`.
+`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, and `pages.views.articles.PAGES_SEARCHED_MAX`.
 """
 
 ALIASES = {

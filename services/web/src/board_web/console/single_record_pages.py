@@ -68,7 +68,7 @@ def _in_format(entry: contents.Entry, record: Record, name: str) -> contents.Ent
         return entry
     if name not in FORMATS:
         raise BadRequest(f"format: {name!r} is neither text nor hex")
-    return replace(entry, value=FORMATS[name](record.value, contents.WHOLE))
+    return replace(entry, shown_value=FORMATS[name](record.value, contents.WHOLE))
 
 
 def _dead_letter(cluster: Cluster, partition: Partition, record: Record) -> dict[str, Any]:
