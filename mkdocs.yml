@@ -68,6 +68,7 @@ nav:
   - Learn:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
+      - The console: services/web/CONSOLE.md
       - Exercises: docs/exercises.md
       - Try the REST API: docs/rest-api.md
       - Examples: docs/examples.md
