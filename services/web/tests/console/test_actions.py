@@ -66,6 +66,7 @@ def test_a_reset_is_previewed_and_stays_within_the_log(join: Any, log: Log) -> N
     for query in ("to=offset", "to=offset&offset=-1", "to=latest&offset=1", "to=never"):
         assert staff.post(f"{RESET}?{query}", ACTIONS).status == 422
     beyond = f"{RESET}?to=offset&offset=999999"
+    assert staff.post(beyond, to="latest", offset="").location == "?to=latest&offset=&changed"
     assert f"user-topic-0 0 {end} 0" in staff.get(beyond).text
     assert staff.post(beyond).location == "/console/groups/my/group"
     assert f"user-topic-0 {end} 0 {end}" in staff.get(RESET).text

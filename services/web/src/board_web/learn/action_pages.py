@@ -12,7 +12,7 @@ from board_lessons.actions import REBUILD_SECONDS_MAX, Kind, Status
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
-from django.utils.http import url_has_allowed_host_and_scheme
+from django.utils.http import url_has_allowed_host_and_scheme, urlencode
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
 from servicekit.rest.problems import Unavailable
@@ -69,12 +69,17 @@ def _run(request: HttpRequest, user: User) -> HttpResponse:
 
 @access.form_for_staff
 def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
-    """Preview the reset that the query describes. A POST to the same address makes it."""
+    """Preview the reset that the query describes. A POST to the same address makes it, unless it has another choice."""
     service = _require_actions().services.get(group)
     cluster = snapshots.shown(request).cluster
     if group not in cluster.groups:
         raise Http404 if cluster.groups_complete else Unavailable(f"the coordinator of {group} does not answer")
     form = ResetForm({"to": kafka_writes.EARLIEST, **request.GET.dict()})
+    posted = {name: request.POST[name] for name in form.fields if name in request.POST}
+    if "preview" in request.POST:
+        return see_other(f"?{urlencode(posted)}")
+    if any(value != form.data.get(name, "") for name, value in posted.items()):
+        return see_other(f"?{urlencode(posted)}&changed")
     moves, command = [], ""
     if form.is_valid():
         moves = kafka_writes.plan_reset(cluster, cluster.groups[group], **form.cleaned_data)
