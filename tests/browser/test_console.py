@@ -36,7 +36,7 @@ def tile(page: Page, broker: int, row: str = "article-topic-0") -> Locator:
 
 def leader(page: Page) -> int:
     """The broker that leads the first partition, once all replicas are in sync."""
-    expect(page.locator(".state")).to_have_text("모든 파티션이 동기화되었습니다.")  # "All partitions are in sync."
+    expect(page.locator(".state")).to_have_text("모든 파티션의 복제본이 동기화되었습니다.")  # "All replicas are in sync."
     found = [broker for broker in (1, 2, 3) if "leader" in (tile(page, broker).get_attribute("class") or "")]
     return found[0]
 

@@ -87,6 +87,12 @@ def test_a_day_is_kept_and_no_more(record, valkey):
     assert [point.lag for point in series(snapshot, store.DAY_SECONDS).points] == [1] * 721
 
 
+@pytest.mark.parametrize("peak_second", [-900, -895, -5])
+def test_chart_of_a_day_keeps_a_short_peak(record, peak_second):
+    snapshot = record({second: cluster((0, 500 if second == peak_second else 0)) for second in range(-1000, 1, 5)})
+    assert [point.lag for point in series(snapshot, store.DAY_SECONDS).points if point.lag != 0] == [500]
+
+
 def test_history_of_a_large_group_is_bounded_in_bytes(record, valkey):
     offsets = random.Random(1).sample(range(10**9), recorder.POSITIONS_MAX)
     large = cluster(*((offset // 3, offset) for offset in offsets))

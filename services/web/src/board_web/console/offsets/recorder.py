@@ -7,7 +7,7 @@ from django.conf import settings
 from redis import Redis
 from tinykraft_cluster.changes import LeaderChanged, changes
 from tinykraft_cluster.progress import REBALANCING_STATES
-from tinykraft_cluster.samples import partition_name, sample_of
+from tinykraft_cluster.samples import Sample, partition_name, sample_of
 from tinykraft_cluster.values import Cluster, Group, Member
 
 from board_web.console.history import GAP_MS
@@ -43,6 +43,7 @@ class Recorder:
         self._last_ms = 0
         self._last_cluster = Cluster()
         self._members: dict[str, frozenset[Member]] = {}  # Each group's members and assignments after its last rebalance.
+        self._peaks: dict[store.Resolution, Sample] = {}  # The sample with the most lag in each resolution's current interval.
 
     def record(self, at_ms: int, cluster: Cluster) -> None:
         """Store a sample in each resolution for which one is due, and what has happened since the last call."""
@@ -53,8 +54,17 @@ class Recorder:
         markers = [*self._rebalances(at_ms, cluster, groups), *self._leader_changes(at_ms, cluster, groups)]
         self._last_ms, self._last_cluster = at_ms, cluster
         if due:
-            store.add_sample(self._valkey, sample_of(cluster, at_ms, groups, TOPICS), due)
+            self._store(sample_of(cluster, at_ms, groups, TOPICS), due)
         store.add_markers(self._valkey, markers)
+
+    def _store(self, sample: Sample, due: list[store.Resolution]) -> None:
+        """Keep each interval's first sample, and also the one with the most lag, so that a coarse chart loses no peak."""
+        for resolution in store.RESOLUTIONS:
+            peak = max(sample, self._peaks.get(resolution, sample), key=_total_lag)
+            self._peaks[resolution] = sample if resolution in due else peak
+            if resolution in due and peak is not sample:
+                store.add_sample(self._valkey, peak, [resolution])
+        store.add_sample(self._valkey, sample, due)
 
     def _rebalances(self, at_ms: int, cluster: Cluster, groups: list[Group]) -> Iterator[Marker]:
         """Yield a marker for each finished rebalance. It is found by its result, since most are over between two snapshots."""
@@ -75,6 +85,10 @@ class Recorder:
                 yield Marker(
                     at_ms, "leader_change", partition=partition_name(change.topic, change.partition), leader=change.after
                 )
+
+
+def _total_lag(sample: Sample) -> int:
+    return sum(lag or 0 for group in sample.groups.values() for lag in group.lags.values())
 
 
 def _step(resolution: store.Resolution, at_ms: int) -> int:

@@ -63,12 +63,13 @@ class History:
         self._markers: list[Marker] = []
         try:
             self._samples = store.samples(snapshots.valkey(), self._resolution, self._from_ms, self._until_ms)
+            if self._samples:  # The finest samples continue a coarse series to the present, so that it agrees with the table.
+                self._samples += store.samples(
+                    snapshots.valkey(), store.RESOLUTIONS[0], self._samples[-1].at_ms + 1, self._until_ms
+                )
             self._markers = store.markers(snapshots.valkey(), self._from_ms, self._until_ms)
         except RedisError as error:
             log.warning("the history of the offsets is missing: %s", error)
-        # A coarse series also ends in the present, so that it agrees with the table beside it.
-        last_ms = self._samples[-1].at_ms if self._samples else self._from_ms
-        self._samples += [sample for sample in recent_samples(snapshot)[-1:] if sample.at_ms > last_ms]
 
     def series(self, group: Group, partition: str = "") -> Series:
         """Return a group's totals, or its offsets in the partition of this name."""

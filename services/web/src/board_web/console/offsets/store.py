@@ -25,7 +25,7 @@ _MARKERS = f"{PREFIX}markers"
 
 @dataclass(frozen=True)
 class Resolution:
-    """At most one sample for each `step_seconds`, kept for `kept_seconds`."""
+    """One sample for each `step_seconds`, or two around a peak of the lag. They are kept for `kept_seconds`."""
 
     step_seconds: int
     kept_seconds: int

@@ -178,5 +178,12 @@ function reloadLater(request) {
   }, pauseMs);
 }
 
+// Every button on this page loads it again, so the tab remembers the reader's choice.
+for (const select of choice.querySelectorAll("select")) {
+  const key = `chart ${select.name} ${choice.elements.group.value}`;
+  const remembered = [...select.options].find((option) => option.value === sessionStorage.getItem(key));
+  if (remembered) remembered.selected = true;
+  select.addEventListener("change", () => sessionStorage.setItem(key, select.value));
+}
 choice.addEventListener("change", load);
 load();
