@@ -8,6 +8,7 @@ request, and `made(...)` also asserts success and returns the JSON.
 `board verify` compares read-view's projection with the services' databases. Korean titles are arbitrary test data.
 """
 
+import json
 import re
 import shlex
 import subprocess
@@ -191,6 +192,10 @@ def test_the_consoles_buttons_make_a_group_lag_and_catch_up(project: Project, bo
     press(start="stop:search")
     press(start="traffic:")
     wait_until(lambda: consumers() == 0 and total_lag(search()), "lag without a consumer", 120)
+    wait_until(lambda: 'data-status="no_members"' in board.page("/console"), "the stopped group in the diagram", 120)
+    assert "Chart.js" in board.page("/console/chart.js")
+    assert json.loads(board.page("/console/history?group=search"))["points"]
+    assert json.loads(project.board("groups", "search", "--json"))["items"][0]["progress"]["status"] == "no_members"
     press(end="traffic:")
     press(start="consumer:search")
     press(end="stop:search")

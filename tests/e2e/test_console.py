@@ -44,6 +44,22 @@ def test_group_page_matches_kafka_consumer_groups(board: RunningBoard) -> None:
     wait_until(is_the_same, "the same positions")
 
 
+def test_status_and_history_follow_a_group(board: RunningBoard) -> None:
+    board.post()
+
+    def has_caught_up() -> bool:
+        response = requests.get(f"{board.urls['web']}/v1/console/groups?group=popular", timeout=ANSWER_TIMEOUT_SECONDS)
+        groups = response.json().get("items")
+        if not groups or not groups[0]["history"]["points"]:
+            return False
+        committed = sum(partition["committed_offset"] or 0 for partition in groups[0]["partitions"])
+        newest = groups[0]["history"]["points"][-1]
+        return groups[0]["progress"]["status"] == "caught_up" and newest["log_end_offset"] == committed > 0
+
+    wait_until(has_caught_up, "a history that ends at the group's offsets")
+    assert 'data-key="group popular"' in board.page("/console")
+
+
 def test_topic_page_matches_kafka_topics(board: RunningBoard) -> None:
     def is_the_same() -> bool:
         lines = [line for line in described(board, "topics", "--topic", "article-topic") if "Partition:" in line]
