@@ -17,7 +17,8 @@ PACKAGE = Path(__file__).resolve().parents[1]
 # The files that produce HTML, and so can name icons.
 NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presenting.py")
 # Comments would be a quarter of the script's download. Their lines stay empty, which preserves the line numbers.
-_COMMENT_LINE = re.compile(r"^ *//.*", re.MULTILINE)
+# Indentation goes too, so no string in these scripts may span lines.
+_COMMENT_LINE_OR_INDENT = re.compile(r"^ *//.*|^ +", re.MULTILINE)
 _CSS_COMMENT_OR_INDENT = re.compile(r"/\*.*?\*/|^ +", re.DOTALL | re.MULTILINE)
 
 
@@ -37,7 +38,7 @@ def bundle(paths: dict[str, Any]) -> dict[str, str]:
     styles = _CSS_COMMENT_OR_INDENT.sub("", _pop_directory(paths, STYLES))
     sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
     return {
-        SCRIPT: _COMMENT_LINE.sub("", _pop_directory(paths, PARTS)),
+        SCRIPT: _COMMENT_LINE_OR_INDENT.sub("", _pop_directory(paths, PARTS)),
         STYLESHEET: styles + icons.stylesheet(icons.names_in([styles, *sources])),
         icons.LICENCE: icons.licence(),
     }
