@@ -14,6 +14,7 @@ from itertools import islice
 from typing import NamedTuple, Self
 
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.conversation import Query
 from tinykraft_cluster.records import Excerpt, Marker, Unreadable, offset_at, scan
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.record.records import Record
@@ -124,7 +125,8 @@ def _scan_partitions(
     partitions = [partition for partition in topic.partitions if partition.index in offsets]
     # Those whose leader was silent in the snapshot come last, so that they do not hold up the others.
     partitions.sort(key=lambda partition: partition.log_end is None)
-    requests, unavailable = {}, []
+    requests: dict[int, tuple[int, Query[tuple[Excerpt, int]]]] = {}
+    unavailable: list[int] = []
     for partition in partitions:
         if partition.leader is None:
             unavailable.append(partition.index)
