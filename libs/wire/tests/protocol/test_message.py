@@ -4,7 +4,7 @@
 """
 
 import pytest
-from tinykraft_wire.protocol.message import Record, Struct
+from tinykraft_wire.protocol.message import Record, Struct, factory
 from tinykraft_wire.protocol.types import array, int32, string, struct
 
 
@@ -62,3 +62,11 @@ def test_unknown_fields_positional_arguments_and_hashing_are_rejected() -> None:
         Point(1, 2)
     with pytest.raises(TypeError):
         hash(Point())
+
+
+def test_factory_creates_what_the_class_does() -> None:
+    create = factory(Shape)
+    assert create() == Shape()
+    assert create(name="n", faces=None, origin=Point(x=1)) == Shape(name="n", faces=None, origin=Point(x=1))
+    assert create().points is not create().points
+    assert create().origin is not create().origin

@@ -146,3 +146,14 @@ def test_control_batch_has_the_control_flag_and_a_key_that_kafka_python_reads() 
 
 def test_missing_or_short_control_key_has_type_minus_one() -> None:
     assert [control_type(key) for key in (None, b"", b"\0\0\0")] == [-1, -1, -1]
+
+
+@pytest.mark.parametrize("delete_horizon_ms", [None, 9000])
+def test_extend_builds_the_same_batch_as_append(delete_horizon_ms: int | None) -> None:
+    pairs = [(b"", b""), (b"k" * 300, None), (b"k", b"v" * 200)] * 30
+    together, singly = (RecordBatchBuilder(delete_horizon_ms=delete_horizon_ms) for _ in range(2))
+    for timestamp, added in [(8000, []), (5000, pairs), (7000, pairs), (1000, pairs[:1])]:
+        together.extend(timestamp, added)
+        for key, value in added:
+            singly.append(timestamp, key, value)
+    assert together.build() == singly.build()
