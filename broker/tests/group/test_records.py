@@ -9,7 +9,7 @@ A value begins with its version, and the value None is a tombstone.
 from uuid import UUID
 
 import pytest
-from tinykraft.group.records import GroupRecord, OffsetRecord, decode, group_record, offset_record
+from tinykraft.group.records import GroupRecord, OffsetRecord, decode, group_record, offset_record, offset_records
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata, OffsetCommitValue
 
@@ -111,3 +111,21 @@ def test_a_value_of_an_unknown_version_is_refused() -> None:
     assert value is not None
     with pytest.raises(MalformedMessage):
         decode(key, b"\x00\x63" + value[2:])
+
+
+def test_offsets_that_are_encoded_together_have_the_bytes_of_single_ones() -> None:
+    usual = OffsetRecord(GROUP, "t", 0, OffsetCommitValue())
+    changes = {
+        "offset": 2**40,
+        "leader_epoch": 7,
+        "metadata": "m",
+        "commit_timestamp": 1,
+        "expire_timestamp": 2,
+        "topic_id": TOPIC_ID,
+    }
+    assert set(changes) == {field.name for field in OffsetCommitValue.FIELDS}
+    others = [usual._replace(value=OffsetCommitValue(**{name: value})) for name, value in changes.items()]
+    others += [usual._replace(group="g"), usual._replace(topic="u"), usual._replace(partition=300), usual._replace(value=None)]
+    for other in others:
+        offsets = [usual, other, other, usual]
+        assert offset_records(offsets) == [offset_record(*offset) for offset in offsets]
