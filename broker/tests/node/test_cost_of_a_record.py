@@ -131,8 +131,8 @@ def usual_cost(replicas: tuple[int, ...]) -> Cost:
 @pytest.mark.parametrize(
     ("replicas", "calls_max", "functions_max", "appends", "reads", "writes", "turns"),
     [
-        pytest.param((1,), 230, 155, 1, 1, 2, 1, id="one replica"),
-        pytest.param((1, 2, 3), 715, 235, 3, 3, 6, 2, id="three replicas"),
+        pytest.param((1,), 216, 151, 1, 1, 2, 1, id="one replica"),
+        pytest.param((1, 2, 3), 698, 235, 3, 3, 6, 2, id="three replicas"),
     ],
 )
 def test_the_work_for_one_record_is_bounded(*, replicas, calls_max, functions_max, appends, reads, writes, turns):

@@ -16,7 +16,17 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, SEQUENCE_MAX, BatchHeader, Buffer
+from tinykraft_wire.record.batch import (
+    CONTROL_FLAG,
+    NO_PRODUCER_EPOCH,
+    NO_SEQUENCE,
+    NO_TIMESTAMP,
+    SEQUENCE_MAX,
+    TRANSACTIONAL_FLAG,
+    BatchHeader,
+    Buffer,
+    add_sequence,
+)
 from tinykraft_wire.record.markers import read_marker
 
 from tinykraft.clock.slices import Steps, clear_in_steps, finish
@@ -89,8 +99,9 @@ class ProducerEntry:
         """Return the recent batch with the same epoch and sequence numbers, of which `header` is a duplicate, or None."""
         if header.producer_epoch != self.epoch:
             return None
+        last_sequence = header.last_sequence
         for batch in self.batches:
-            if batch.last_sequence == header.last_sequence and batch.first_sequence == header.base_sequence:
+            if batch.last_sequence == last_sequence and batch.first_sequence == header.base_sequence:
                 return batch
         return None
 
@@ -270,19 +281,20 @@ class ProducerState:
         """
         if header.base_offset >= self._checkpoint_due:
             self.take_checkpoint(header.base_offset)
-        self.end_offset = header.base_offset + header.last_offset_delta + 1
+        offset_delta = header.last_offset_delta
+        last_offset = header.base_offset + offset_delta
+        self.end_offset = last_offset + 1
         entry = self.producers.get(header.producer_id)
         if entry is None or entry.generation != self._generation:
             entry = self.producers[header.producer_id] = ProducerEntry(header.producer_epoch) if entry is None else entry.copy()
             entry.generation = self._generation
         entry.set_epoch(header.producer_epoch)
-        if header.is_control:
+        if header.attributes & CONTROL_FLAG:
             return self._end_transaction(header, entry, batch)
-        entry.batches.append(
-            ProducedBatch(header.last_sequence, header.last_offset, header.last_offset_delta, header.max_timestamp)
-        )
         entry.last_timestamp = header.max_timestamp
-        if header.is_transactional:
+        last_sequence = add_sequence(header.base_sequence, offset_delta)
+        entry.batches.append(ProducedBatch(last_sequence, last_offset, offset_delta, entry.last_timestamp))
+        if header.attributes & TRANSACTIONAL_FLAG:
             self.verifications.appended(header)
             entry.txn_first_offset = self.transactions.open.setdefault(header.producer_id, header.base_offset)
         return None

@@ -33,7 +33,7 @@ if sys.platform == "win32":
         os.lseek(descriptor, position, os.SEEK_SET)
         return os.read(descriptor, length)
 
-    def pwrite(descriptor: int, data: bytes | memoryview, position: int) -> int:
+    def pwrite(descriptor: int, data: bytes | bytearray | memoryview, position: int) -> int:
         """Write at a position, with the restriction of `pread`."""
         os.lseek(descriptor, position, os.SEEK_SET)
         return os.write(descriptor, data)

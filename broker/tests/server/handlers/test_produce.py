@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from tinykraft.metadata.records import encode_record
 from tinykraft.replication.partition import Partition
-from tinykraft.server.services import CloseConnection
+from tinykraft.server.services import PARTITIONS_AT_ONCE, CloseConnection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, RemoveTopicRecord, TopicRecord
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -275,3 +275,16 @@ def with_header(records: bytes | bytearray, **fields: int) -> bytes:
     """Return a batch with these header fields, and a correct checksum."""
     header = read_header(records)._replace(**fields)
     return b"".join(stamp(records, header, timestamp_type=header.timestamp_type, max_timestamp=header.max_timestamp)[1])
+
+
+@pytest.mark.parametrize("value_bytes", [10, 3000, 5000])
+def test_each_batch_of_a_request_in_steps_is_checked_and_gets_its_own_result(node: Node, value_bytes: int) -> None:
+    node.topic("t", 4, cleanup_policy="compact")
+    valid, keyless = (build_batch([(b"k", b"v"), (key, bytes(value_bytes))], node.clock.wall_ms()) for key in (b"k", None))
+    batches = [keyless, valid, damaged(valid), keyless] + [valid] * PARTITIONS_AT_ONCE
+    parts = [PartitionProduceData(index=index, records=records) for index, records in enumerate(batches)]
+    request = ProduceRequest(acks=1, timeout_ms=1000, topic_data=[TopicProduceData(name="t", partition_data=parts)])
+    results = node.ask(request, 12).responses[0].partition_responses
+    assert codes(results[:4]) == ["INVALID_RECORD", "NONE", "CORRUPT_MESSAGE", "INVALID_RECORD"]
+    assert codes(results[4:]) == ["UNKNOWN_TOPIC_OR_PARTITION"] * PARTITIONS_AT_ONCE
+    assert [[error.batch_index for error in result.record_errors] for result in results[:4]] == [[1], [], [], [1]]

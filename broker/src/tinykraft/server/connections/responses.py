@@ -72,5 +72,6 @@ def framed_in_steps(header: bytes, response: Response, version: int, array: Fiel
 
 
 def _with_header(header: bytes, parts: list[Buffer]) -> list[Buffer]:
-    parts[0] = LENGTH.pack(len(header) + sum(map(len, parts))) + header + parts[0]
+    body_bytes = len(parts[0]) if len(parts) == 1 else sum(map(len, parts))
+    parts[0] = LENGTH.pack(len(header) + body_bytes) + header + parts[0]
     return parts

@@ -32,8 +32,11 @@ def without_repeats(
     """
     merged: dict[Hashable, tuple[Topic, dict[int, Any]]] = {}
     for topic in topics:
-        for partition in getattr(topic, field):
-            _, partitions = merged.setdefault(key(topic), (topic, {}))
+        entries = getattr(topic, field)
+        if not entries:
+            continue
+        _, partitions = merged.setdefault(key(topic), (topic, {}))
+        for partition in entries:
             if (number := getattr(partition, index)) not in partitions or not stays(partitions[number]):
                 partitions[number] = partition
     for topic, partitions in merged.values():
