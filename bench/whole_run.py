@@ -24,7 +24,7 @@ DIRECTORY = document.ROOT / "dist" / "bench"
 SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts", "--megabytes", "200"])}
 # The options of `--trial`, for each command that has sizes.
 TRIAL = {
-    comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250",
+    comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250 --jit-seconds 0",
     pages: "--rounds 1 --starts 1 --posts 100 200",
     console: "--rounds 1 --seconds 1 --kills 1",
     size: "--rounds 1 --posts 2000",

@@ -132,6 +132,13 @@ def small_producers(side: Side, number: int) -> Figures:
     return small_requests.small_producers(_warm_with_wide_topic(side), WIDE_TOPIC, side.options.seconds / 3)
 
 
+def idempotent_producers(side: Side, number: int) -> Figures:
+    broker, seconds = _warm_with_wide_topic(side), side.options.seconds / 3
+    figures = small_requests.small_producers(broker, WIDE_TOPIC, seconds, idempotent=True)
+    with resident_free_memory(side.total_bytes + CLIENT_BYTES):
+        return figures | small_requests.many_partitions(broker, WIDE_TOPIC, seconds, idempotent=True)
+
+
 def offset_commits(side: Side, number: int) -> Figures:
     return small_requests.offset_commits(_warm_with_wide_topic(side), WIDE_TOPIC, side.options.seconds / 3)
 
@@ -366,39 +373,43 @@ class Measurement:
     baselines: tuple[str, ...] = ()
     # The warmed-up brokers are stopped before it.
     has_own_brokers: bool = False
-    # Kafka's uncounted rounds, for code that its JVM has not compiled by the end of the general warm-up.
-    warm_up_rounds: int = 0
     # It waits for a timer and needs hardly any CPU time, so the sides run at the same time.
     only_waits: bool = False
+
+    @property
+    def needs_warm_kafka(self) -> bool:
+        """Whether it compares speeds. Starts, memory and what a timer decides have their own numbers of rounds."""
+        return self.times is every_round
 
 
 # The measurements on warmed-up brokers follow each other, so that these are started only once. Those that kill come last among
 # them, because a restarted JVM is cold.
 MEASUREMENTS = {
     "start": Measurement(start, starts, baselines=(RELEASE,), has_own_brokers=True),
-    "start-wheel": Measurement(start_wheel, setups=(1,), has_own_brokers=True),
-    "small-producers": Measurement(small_producers, setups=(1,), warm_up_rounds=10),
-    "offset-commits": Measurement(offset_commits, setups=(1,), warm_up_rounds=10),
-    "many-partitions": Measurement(wide_requests, setups=(1,), warm_up_rounds=5),
-    "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,), warm_up_rounds=5),
+    "start-wheel": Measurement(start_wheel, starts, setups=(1,), has_own_brokers=True),
+    "small-producers": Measurement(small_producers),
+    "offset-commits": Measurement(offset_commits),
+    "many-partitions": Measurement(wide_requests),
+    "idempotent-producers": Measurement(idempotent_producers),
+    "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
-    "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,), warm_up_rounds=1),
-    "checked-records": Measurement(checked_records, unpublished=3, warm_up_rounds=3),
-    "without-compiler": Measurement(without_compiler, setups=(1,), warm_up_rounds=1),
-    "compaction": Measurement(compact, setups=(1,), warm_up_rounds=5),
+    "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,)),
+    "checked-records": Measurement(checked_records, unpublished=3),
+    "without-compiler": Measurement(without_compiler, setups=(1,)),
+    "compaction": Measurement(compact, setups=(1,)),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER, RELEASE)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
     "flush": Measurement(flush, unpublished=1),
-    "kafka-tools": Measurement(kafka_tools, warm_up_rounds=1),
-    "share-consumers": Measurement(share_groups, warm_up_rounds=1),
+    "kafka-tools": Measurement(kafka_tools),
+    "share-consumers": Measurement(share_groups),
     "memory": Measurement(memory, once),
-    "group-joins": Measurement(group_joins, unpublished=3, warm_up_rounds=1),
+    "group-joins": Measurement(group_joins, unpublished=3),
     "transactions": Measurement(commits, setups=(3,)),
     "read-committed": Measurement(read_committed, setups=(3,)),
-    "move": Measurement(move, setups=(3,), warm_up_rounds=1),
-    "create-partitions": Measurement(create_partitions, setups=(3,), warm_up_rounds=5),
+    "move": Measurement(move, setups=(3,)),
+    "create-partitions": Measurement(create_partitions, setups=(3,)),
     "stalled-readers": Measurement(stalled_readers, once, only_waits=True),
     "throttle": Measurement(throttle, once, (3,), only_waits=True),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
@@ -416,5 +427,5 @@ MEASUREMENTS = {
     "cut-off": Measurement(cut_off, once, (3,), has_own_brokers=True, only_waits=True),
     "acls": Measurement(acls, ours_every_round, (1,), has_own_brokers=True),
     # It comes last, because it leaves its secured brokers running.
-    "secure": Measurement(secured, has_own_brokers=True, warm_up_rounds=1),
+    "secure": Measurement(secured, has_own_brokers=True),
 }

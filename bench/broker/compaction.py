@@ -21,8 +21,8 @@ from bench.broker.measurements import CONSUMER, TIMEOUT_SECONDS, create_topic, d
 from bench.broker.reassignment import replica_bytes
 from bench.harness.brokers import Broker, client_settings
 from bench.harness.events import VALUE_BYTES, events
+from bench.harness.jit import cpu_seconds_without_jit
 from bench.harness.senders import PRODUCE_VERSION, produce_request
-from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 CODECS = ("plain", "lz4")
@@ -101,10 +101,10 @@ def _append(connections: Connections, topic: str, batch: bytes) -> None:
 def _cpu_seconds_to_compact(broker: Broker, admin: AdminClient, topic: str) -> float:
     with Connections(broker.bootstrap_servers, "bench") as connections:
         size_before = replica_bytes(connections, NODE_ID, topic, 0)
-        cpu_before = cpu_seconds(broker.pids)
+        cpu_before = cpu_seconds_without_jit(broker.pids)
         _configure(admin, ResourceType.TOPIC, topic, "cleanup.policy", "compact")
         poll_until(lambda: replica_bytes(connections, NODE_ID, topic, 0), lambda size: size < size_before)
-        return cpu_seconds(broker.pids) - cpu_before
+        return cpu_seconds_without_jit(broker.pids) - cpu_before
 
 
 def _check_remaining_keys(broker: Broker, topic: str, key_count: int) -> None:

@@ -6,6 +6,7 @@ continue.
 
 import argparse
 import contextlib
+import itertools
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,6 +15,7 @@ from peers.java import PeerMissing, libs
 
 from bench.broker.catalog import MEASUREMENTS, Measurement
 from bench.broker.sides import Side, sides_of
+from bench.harness import jit
 from bench.harness.record_loop import INSTALLED_FORM
 from bench.harness.requirements import NotRun
 from bench.report import document, table
@@ -45,6 +47,12 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--megabytes", type=int, default=400, help="produced and consumed per round and side (default 400)")
     parser.add_argument("--seconds", type=float, default=6.0, help="of single records per round and side (default 6)")
     parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
+    parser.add_argument(
+        "--jit-seconds",
+        type=float,
+        default=180.0,
+        help="the longest wait for Kafka's JIT compiler before each measurement; 0 does not wait (default 180)",
+    )
     parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
     parser.add_argument("--update", action="store_true", help="with --only: replace these rows in bench/RESULTS.md")
     parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
@@ -91,7 +99,7 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
     rounds = max(times.values())
 
     def attempt(side: Side, number: int, outcome: Outcome) -> None:
-        label = f"{name}, {side.name}, " + (f"{number + 1} of {times[side]}" if number < rounds else "warm-up")
+        label = f"{name}, {side.name}, {number + 1} of {times[side]}"
         if outcome.attempt(lambda: [side.inside_network(lambda: measurement.run(side, number))]):
             Terminal().say(f"{label}: " + "; ".join(f"{figure} {value:.2f}" for figure, value in outcome.figures[-1].items()))
         else:
@@ -101,9 +109,8 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
                 side.end()
 
     for side in sides:
-        if side.name == THEIRS:
-            for number in range(rounds, rounds + measurement.warm_up_rounds):
-                attempt(side, number, Outcome(failures=outcomes[THEIRS].failures))
+        if side.name == THEIRS and measurement.needs_warm_kafka and side.options.jit_seconds > 0:
+            outcomes[THEIRS].failures += _warm_up(name, measurement, side, first_number=rounds)
     for number in range(rounds):
         due = [side for side in sides if number < times[side]]
         if measurement.only_waits:
@@ -115,8 +122,29 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
     return outcomes
 
 
+def _warm_up(name: str, measurement: Measurement, side: Side, first_number: int) -> list[str]:
+    """Give Kafka uncounted rounds until it has compiled the code that they need. Return the reason if that fails."""
+    numbers = itertools.count(first_number)
+
+    def run_round() -> float:
+        share = jit.compiler_share(lambda: measurement.run(side, next(numbers)), side.pids)
+        Terminal().say(f"{name}, {side.name}, warm-up: the JIT compiler took {share:.1%} of the CPU time")
+        return share
+
+    try:
+        side.inside_network(lambda: jit.warm_up(run_round, side.options.jit_seconds))
+    except jit.StillCompiling as error:
+        return [table.reason(error)]
+    except Exception as error:  # noqa: BLE001 - The table shows it, and the counted rounds get new brokers.
+        with contextlib.suppress(Exception):
+            side.end()
+        return [table.reason(error)]
+    return []
+
+
 def settings(options: argparse.Namespace) -> str:
-    return f"{options.rounds} rounds of {options.megabytes} MB, {INSTALLED_FORM} record loop"
+    warmed = ", JIT warm-up" if options.jit_seconds > 0 and not options.ours_only else ""
+    return f"{options.rounds} rounds of {options.megabytes} MB, {INSTALLED_FORM} record loop{warmed}"
 
 
 def main(argv: list[str]) -> int:

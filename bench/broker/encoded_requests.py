@@ -19,8 +19,8 @@ from bench.broker.failover import poll_until
 from bench.broker.measurements import PARTITIONS, PRODUCER, create_topic, delete_topic, size_name
 from bench.harness.brokers import Broker
 from bench.harness.events import VALUE_BYTES, Event, events
+from bench.harness.jit import cpu_seconds_without_jit
 from bench.harness.senders import BatchSender
-from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 CODECS = {"plain": compression.NONE, "lz4": compression.LZ4, "zstd": compression.ZSTD}
@@ -78,21 +78,21 @@ def _repeat(broker: Broker, topic: str, batch: Batch, total_bytes: int, name: st
     requests = max(1, total_bytes // batch.value_bytes // PARTITIONS)
     with ExitStack() as stack, ThreadPoolExecutor(PARTITIONS) as pool:
         senders = []
-        for partition, address in _leader_addresses(broker, topic).items():
+        for partition, address in leader_addresses(broker, topic).items():
             sender = stack.enter_context(closing(BatchSender(address, topic, [partition], batch.encoded)))
             sender.wait_until_served()
             senders.append(sender)
-        cpu_before = cpu_seconds(broker.pids)
+        cpu_before = cpu_seconds_without_jit(broker.pids)
         began = time.monotonic()
         list(pool.map(lambda sender: sender.send_pipelined(requests), senders))
         seconds = time.monotonic() - began
-        cpu_used = cpu_seconds(broker.pids) - cpu_before
+        cpu_used = cpu_seconds_without_jit(broker.pids) - cpu_before
     delete_topic(broker, topic)
     gigabytes = len(senders) * requests * batch.value_bytes / 1e9
     return {f"{name}, MB/s": gigabytes * 1000 / seconds, f"{name}, CPU-s per GB": cpu_used / gigabytes}
 
 
-def _leader_addresses(broker: Broker, topic: str) -> dict[int, str]:
+def leader_addresses(broker: Broker, topic: str) -> dict[int, str]:
     """Return the host:port of each partition's leader."""
     with Connections(broker.bootstrap_servers, "bench") as connections:
         metadata = poll_until(lambda: connections.metadata([topic]), lambda found: bool(found.topics[0].partitions))

@@ -27,6 +27,7 @@ from tinykraft_wire.record.builder import build_batch
 
 from bench.broker.measurements import delete_topic
 from bench.harness.brokers import BreakableCluster, Broker
+from bench.harness.jit import cpu_seconds_without_jit
 from bench.harness.senders import PRODUCE_VERSION, produce_request
 from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
@@ -239,9 +240,9 @@ def growth(broker: BreakableCluster, topic: str) -> Figures:
     _seconds_to_create(broker, topic)
     _wait_until_quiet(broker)
     time.sleep(QUIET_SECONDS * 3)
-    cpu = cpu_seconds(broker.pids)
+    cpu = cpu_seconds_without_jit(broker.pids)
     time.sleep(IDLE_SECONDS)
-    idle = (cpu_seconds(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100
+    idle = (cpu_seconds_without_jit(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100
     admin, active = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0}), controller_of(broker)
     _wait_for_leaders(admin, topic)
     victim = next(node for node in NODES if node != active)

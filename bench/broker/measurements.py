@@ -14,7 +14,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from waiting import wait_until
 
 from bench.harness.brokers import Broker, client_settings
-from bench.harness.usage import cpu_seconds, resident_mb
+from bench.harness.jit import cpu_seconds_without_jit
+from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
 PARTITIONS = 3
@@ -89,9 +90,9 @@ def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> 
 
     producer = Producer({**client_settings(broker), **PRODUCER, "queue.buffering.max.kbytes": 262144})
     count = total_bytes // record_bytes
-    cpu, began = cpu_seconds(broker.pids), time.monotonic()
+    cpu, began = cpu_seconds_without_jit(broker.pids), time.monotonic()
     left = send(producer, topic, record_bytes, count, delivered)
-    seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
+    seconds, used = time.monotonic() - began, cpu_seconds_without_jit(broker.pids) - cpu
     if left or failures:
         raise RuntimeError(f"{broker.name}: {left} records left, {len(failures)} failed: {failures[:3]}")
     size = size_name(record_bytes)
@@ -123,9 +124,9 @@ def send(
 def consume(broker: Broker, topic: str, expected: int, record_bytes: int) -> Figures:
     """Measure consume throughput and CPU time, reading from offset 0 by manual assignment."""
     consumer = Consumer({**client_settings(broker), **CONSUMER, **LARGE_FETCHES})
-    cpu, began = cpu_seconds(broker.pids), time.monotonic()
+    cpu, began = cpu_seconds_without_jit(broker.pids), time.monotonic()
     read_all(consumer, topic, expected)
-    seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
+    seconds, used = time.monotonic() - began, cpu_seconds_without_jit(broker.pids) - cpu
     consumer.close()
     gigabytes = expected * record_bytes / 1e9
     return {"consume 1 kB, MB/s": gigabytes * 1000 / seconds, "consume 1 kB, CPU-s per GB": used / gigabytes}

@@ -40,6 +40,7 @@ def warm_up(broker: SecuredCluster, total_bytes: int) -> None:
 def throughput(broker: SecuredCluster, number: int, total_bytes: int) -> Figures:
     topic = f"bench-kilobyte-{number}"
     figures = measure.produce(broker, topic, 1000, total_bytes) | measure.consume(broker, topic, total_bytes // 1000, 1000)
+    measure.delete_topic(broker, topic)
     return {f"SASL_SSL, {name}": value for name, value in figures.items()}
 
 

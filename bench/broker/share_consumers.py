@@ -14,7 +14,7 @@ from peers.java import compiled, jars, java
 from bench.broker.measurements import TIMEOUT_SECONDS, delete_topic, produce
 from bench.broker.perf_tools import HEAP, RECORD_BYTES
 from bench.harness.brokers import Broker, client_settings
-from bench.harness.usage import cpu_seconds
+from bench.harness.jit import cpu_seconds_without_jit
 from bench.report.table import Figures
 
 JAVA_SOURCE = Path(__file__).with_name("ShareRates.java")
@@ -45,9 +45,9 @@ def throughput(broker: Broker, topic: str, total_bytes: int) -> Figures:
         done.result()
     arguments = [broker.bootstrap_servers, topic, *(f"{name}:{group.consumers}:{count}" for name, group in groups.items())]
     command = java([HEAP, *SHIPPED_FLAGS, "ShareRates", *arguments], classpath=[*jars(), compiled(JAVA_SOURCE)])
-    cpu = cpu_seconds(broker.pids)
+    cpu = cpu_seconds_without_jit(broker.pids)
     ran = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
-    used = cpu_seconds(broker.pids) - cpu
+    used = cpu_seconds_without_jit(broker.pids) - cpu
     if ran.returncode:
         raise RuntimeError(f"{broker.name}: {ran.stderr.strip()[:200]}")
     delete_topic(broker, topic)

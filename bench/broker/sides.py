@@ -63,6 +63,10 @@ class Side:
         self._running: Broker | None = None
         self._prepared: dict[str, Any] = {}
 
+    def pids(self) -> list[int]:
+        """Return the process ids of the warmed-up brokers, if there are any."""
+        return [] if self._running is None else self._running.pids
+
     def inside_network(self, action: Callable[[], T]) -> T:
         """Run `action` on the host of this side's clients."""
         return action() if self._network is None else network.run_in_network(self._network, action)

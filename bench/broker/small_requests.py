@@ -1,20 +1,22 @@
-"""Measures one broker's CPU time for work that depends on the number of requests and partitions, and not on their bytes.
+"""Measures the brokers' CPU time for work that depends on the number of requests and partitions, and not on their bytes.
 
 One thread sends a request on every connection, and then reads all responses. It may be slower than a broker, so no rate is given.
 """
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 
 from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
-from bench.broker.encoded_requests import full_batches, now_ms
+from bench.broker.encoded_requests import full_batches, leader_addresses, now_ms
+from bench.broker.failover import poll_until
 from bench.broker.measurements import PARTITIONS
 from bench.harness.brokers import Broker
 from bench.harness.events import events
-from bench.harness.senders import BatchSender, CommitSender, Sender
-from bench.harness.usage import cpu_seconds
+from bench.harness.jit import cpu_seconds_without_jit
+from bench.harness.senders import BatchSender, CommitSender, IdempotentSender, Sender
 from bench.report.table import Figures
 
 # The topic that each function is given must have this many partitions.
@@ -26,31 +28,57 @@ GROUPS = 20
 OFFSETS_PER_COMMIT = 10
 
 
-def many_partitions(broker: Broker, topic: str, seconds: float) -> Figures:
-    """Measure requests that have a small batch for each partition of the topic."""
-    batch = _batch_of(RECORDS_PER_PARTITION)
-    senders = (BatchSender(broker.bootstrap_servers, topic, range(TOPIC_PARTITIONS), batch) for _ in range(WIDE_PRODUCERS))
-    cost = _cpu_seconds_per_request(broker, senders, seconds)
-    return {f"CPU of a request to {TOPIC_PARTITIONS} partitions, ms": cost * 1e3}
+def many_partitions(broker: Broker, topic: str, seconds: float, *, idempotent: bool = False) -> Figures:
+    """Measure writes that have a small batch for each partition of the topic. A write is one request to each leader."""
+    by_leader: dict[str, list[int]] = {}
+    for partition, address in sorted(leader_addresses(broker, topic).items()):
+        by_leader.setdefault(address, []).append(partition)
+    targets = list(by_leader.items()) * WIDE_PRODUCERS
+    senders = _producers(broker, topic, targets, _batch_of(RECORDS_PER_PARTITION), idempotent=idempotent)
+    cost = _cpu_seconds_per_request(broker, senders, seconds) * len(by_leader)
+    request = "an idempotent request" if idempotent else "a request"
+    return {f"CPU of {request} to {TOPIC_PARTITIONS} partitions, ms": cost * 1e3}
 
 
-def small_producers(broker: Broker, topic: str, seconds: float) -> Figures:
+def small_producers(broker: Broker, topic: str, seconds: float, *, idempotent: bool = False) -> Figures:
     """Measure many connections that each send one record and wait for its acknowledgement."""
-    batch = _batch_of(1)
-    senders = (BatchSender(broker.bootstrap_servers, topic, [number % PARTITIONS], batch) for number in range(SMALL_PRODUCERS))
+    leaders = leader_addresses(broker, topic)
+    partitions = [number % PARTITIONS for number in range(SMALL_PRODUCERS)]
+    targets = [(leaders[partition], [partition]) for partition in partitions]
+    senders = _producers(broker, topic, targets, _batch_of(1), idempotent=idempotent)
     cost = _cpu_seconds_per_request(broker, senders, seconds)
-    return {f"CPU of a single record from {SMALL_PRODUCERS} producers, µs": cost * 1e6}
+    producers = "idempotent producers" if idempotent else "producers"
+    return {f"CPU of a single record from {SMALL_PRODUCERS} {producers}, µs": cost * 1e6}
 
 
 def offset_commits(broker: Broker, topic: str, seconds: float) -> Figures:
     """Measure several groups that each commit their offsets and wait for the response."""
     groups = [f"committing-{number}" for number in range(GROUPS)]
     with Connections(broker.bootstrap_servers, "bench") as connections:
-        # The first search for a coordinator creates the topic of the offsets.
-        connections.coordinator_node(groups[0])
-    senders = (CommitSender(broker.bootstrap_servers, group, topic, range(OFFSETS_PER_COMMIT)) for group in groups)
+        coordinators = {group: connections.coordinator_node(group) for group in groups}
+    partitions = range(OFFSETS_PER_COMMIT)
+    senders = (CommitSender(f"{node.host}:{node.port}", group, topic, partitions) for group, node in coordinators.items())
     cost = _cpu_seconds_per_request(broker, senders, seconds)
     return {f"CPU of a commit of {OFFSETS_PER_COMMIT} offsets, µs": cost * 1e6}
+
+
+def _producers(
+    broker: Broker, topic: str, targets: list[tuple[str, list[int]]], batch: bytes, *, idempotent: bool
+) -> Iterator[Sender]:
+    """Yield a sender for each target, which is a leader's address and some of its partitions."""
+    with Connections(broker.bootstrap_servers, "bench") as connections:
+        for address, partitions in targets:
+            if idempotent:
+                yield IdempotentSender(address, topic, partitions, batch, _new_producer_id(connections))
+            else:
+                yield BatchSender(address, topic, partitions, batch)
+
+
+def _new_producer_id(connections: Connections) -> int:
+    """Ask until it succeeds, because a broker refuses while it fetches a block of ids from the controller."""
+    request = InitProducerIdRequest(transactional_id=None)
+    response = poll_until(lambda: connections.any().ask(request, InitProducerIdResponse), lambda found: not found.error_code)
+    return response.producer_id
 
 
 def _batch_of(count: int) -> bytes:
@@ -65,7 +93,7 @@ def _cpu_seconds_per_request(broker: Broker, new_senders: Iterable[Sender], seco
             senders.append(stack.enter_context(closing(sender)))
             sender.wait_until_served()
         requests = 0
-        cpu_before = cpu_seconds(broker.pids)
+        cpu_before = cpu_seconds_without_jit(broker.pids)
         deadline = time.monotonic() + seconds
         while not requests or time.monotonic() < deadline:
             for sender in senders:
@@ -73,4 +101,4 @@ def _cpu_seconds_per_request(broker: Broker, new_senders: Iterable[Sender], seco
             for sender in senders:
                 sender.receive()
             requests += len(senders)
-        return (cpu_seconds(broker.pids) - cpu_before) / requests
+        return (cpu_seconds_without_jit(broker.pids) - cpu_before) / requests

@@ -36,8 +36,9 @@ from bench.broker.measurements import (
     read_all,
 )
 from bench.harness.brokers import BreakableCluster, Broker
+from bench.harness.jit import cpu_seconds_without_jit
 from bench.harness.memory import resident_free_memory
-from bench.harness.usage import cpu_seconds, resident_mb
+from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
 JAVA_SOURCE = Path(__file__).with_name("Commits.java")
@@ -109,9 +110,9 @@ def commits(broker: Broker, topic: str, seconds: float) -> Figures:
     """Measure one producer that commits transactions back to back, first with librdkafka and then with the Java client."""
     create_topic(broker, topic)
     committer = Committer(broker, topic, topic)
-    cpu = cpu_seconds(broker.pids)
+    cpu = cpu_seconds_without_jit(broker.pids)
     committer.commit_for(UNCOUNTED_SECONDS + seconds)
-    used = cpu_seconds(broker.pids) - cpu
+    used = cpu_seconds_without_jit(broker.pids) - cpu
     of_java = _java_commits(broker, topic, UNCOUNTED_SECONDS + seconds, 1)
     _read_committed(broker, topic, RECORDS * (len(committer.commits) + len(of_java)))
     delete_topic(broker, topic)

@@ -33,6 +33,8 @@ SHIPPED_FLAGS = (
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 )
+# Benchmarks subtract the CPU time of the compiler's threads, which cannot be read once the JVM has ended an idle one.
+KEEP_COMPILER_THREADS = "-XX:-UseDynamicNumberOfCompilerThreads"
 # A test's broker lives for seconds. Barely compiled, and with its classes in an archive, it starts in a third of the CPU time.
 SHORT_LIVED_FLAGS = ("-server", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true")
 TOOLS = {
@@ -96,7 +98,7 @@ class KafkaNode:
             raise PeerMissing(f"kafka-storage format failed: {done.stdout}{done.stderr}")
 
     def start(self) -> None:
-        flags = SHIPPED_FLAGS if self.as_shipped else (*SHORT_LIVED_FLAGS, self._archive_flag())
+        flags = (*SHIPPED_FLAGS, KEEP_COMPILER_THREADS) if self.as_shipped else (*SHORT_LIVED_FLAGS, self._archive_flag())
         properties = str(self.directory / "server.properties")
         command = java([f"-Xmx{self.heap}", f"-Xms{self.heap}", *flags, "kafka.Kafka", properties], log_level="INFO")
         with (self.directory / "log").open("ab") as log:
