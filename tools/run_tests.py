@@ -48,7 +48,7 @@ END_SECONDS = 30
 LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
 # The interval between progress lines when the output is not a terminal.
-PROGRESS_SECONDS = 20
+PROGRESS_SECONDS = 9
 # How many real-time suites run at once. They mostly wait: four keep two cores busy, or three if two run whole systems.
 LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.

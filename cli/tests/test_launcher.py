@@ -1,8 +1,8 @@
 """Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing.
 
 The launcher creates a virtual environment, installs the checkout's packages (MEMBERS) when their requirements have changed, and
-then runs `python -m board_cli`. One installation calls pip twice: for the build back ends, and for the packages. The file
-`.board-installing` exists meanwhile.
+then runs `python -m board_cli`. One installation calls tools/install.py, which is recorded as "pip", twice: for the build back
+ends, and for the packages. The file `.board-installing` exists meanwhile.
 
 Variables steer the fake Python: PIP_FAILS makes pip fail, PIP_WAITS makes it wait until that file exists, LOCKS is code to run
 before the launcher's locking code, and FAKE_ALL keeps other calls from reaching the real Python. In place of a command, it prints
@@ -49,7 +49,9 @@ case "$1 ${{2:-}}" in
         mkdir -p "$directory/bin"
         : >"$directory/pyvenv.cfg"
         cp "$0" "$directory/bin/python" ;;
-    "-m pip")
+    *remind.py*) shift 2; exec "$@" 2>&1 ;;
+    "-m compileall") echo "$*" >>"$CALLS.bytecode" ;;
+    "-m pip" | */install.py*)
         printf 'pip %s\\n' "$*" >>"$CALLS"
         echo "Collecting one (from -r /내려받은 파일/requirements.txt (line 1))"
         [ -z "${{PIP_WAITS:-}}" ] || while [ ! -e "$PIP_WAITS" ]; do sleep 0.1; done
@@ -224,13 +226,13 @@ def test_the_first_use_installs_and_the_next_does_not(checkout: Checkout) -> Non
 
 
 @pytest.mark.full
-def test_installation_uses_the_constraints_and_no_build_isolation(checkout: Checkout) -> None:
+def test_installation_uses_the_pinning_installer_and_no_build_isolation(checkout: Checkout) -> None:
     checkout.run("status")
     first, second = [line for line in checkout.calls_path.read_text().splitlines() if line.startswith("pip ")]
-    constraint = f"-c {checkout.root}/constraints.txt"
-    assert first.endswith(f"{constraint} pdm-backend setuptools")
+    installer = f"{checkout.root}/tools/install.py"
+    assert first.endswith(f"{installer} pdm-backend setuptools")
     assert "--no-build-isolation" in second
-    assert constraint in second
+    assert installer in second
     assert all(f"{checkout.venv}/wheels/{Path(member).name}.whl" in second for member in MEMBERS)
     assert "requirements" not in second
 
@@ -240,6 +242,7 @@ def test_installation_uses_the_constraints_and_no_build_isolation(checkout: Chec
     ("file", "old", "new", "reinstalls"),
     [
         ("constraints.txt", "pytest==1", "pytest==2", True),
+        ("constraints.txt", "pytest==1", "# A comment.\npytest==1  # Another one.", False),
         ("cli/pyproject.toml", "board_command:main", "board_command:other", True),
         ("services/read-view/pyproject.toml", '"../../libs/events"', '"../../libs/events", "numpy"', True),
         ("services/read-view/pyproject.toml", "[tool.pdm.build]", '[tool.pdm.build]\npackage-dir = "lib"', True),
@@ -285,7 +288,7 @@ def test_record_loop_is_compiled_once_and_after_an_edit_without_a_reinstall(chec
     source = checkout.root / "broker/src/tinykraft/log/record_walk.py"
     source.parent.mkdir(parents=True)
     source.write_text("# first")
-    checkout.run("status")
+    checkout.run("check")
     assert checkout.calls().count("compile") == 1
     checkout.run("broker")
     assert checkout.calls() == []
@@ -296,6 +299,27 @@ def test_record_loop_is_compiled_once_and_after_an_edit_without_a_reinstall(chec
     assert checkout.calls() == []
     checkout.run("broker")
     assert checkout.calls() == ["compile"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("next_command", ["up", "test", "check"])
+def test_only_the_first_start_leaves_the_record_loop_to_the_supervisor(checkout: Checkout, next_command: str) -> None:
+    source, request = checkout.root / "broker/src/tinykraft/log/record_walk.py", checkout.venv / ".board-compile-later"
+    source.parent.mkdir(parents=True)
+    source.touch()
+    checkout.run("up")
+    assert "compile" not in checkout.calls() and request.exists()
+    checkout.run(next_command)
+    assert "compile" in checkout.calls() and not request.exists()
+
+
+@pytest.mark.full
+def test_bytecode_of_the_libraries_is_compiled_for_the_full_tier_and_not_for_a_start(checkout: Checkout) -> None:
+    compiled = checkout.calls_path.with_suffix(".bytecode")
+    checkout.run("up")
+    assert f"{checkout.venv}/lib" not in compiled.read_text()
+    checkout.run("test", "--full")
+    assert f"{checkout.venv}/lib" in compiled.read_text()
 
 
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:

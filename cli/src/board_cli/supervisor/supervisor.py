@@ -33,6 +33,7 @@ from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES, Service
 from board_cli.startup import feature_levels, quorum_addresses, stores
+from board_cli.startup.loop_compiler import LoopCompiler
 from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor import process_api
@@ -110,6 +111,7 @@ class Supervisor:
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
                 contextlib.closing(backups),
                 contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
+                contextlib.closing(LoopCompiler()) as compiler,
                 _signal_wakeup() as wakeup,
             ):
                 control.interrupt_by(wakeup)
@@ -117,6 +119,8 @@ class Supervisor:
                 self.state.phase = "ready"
                 self._save()
                 on_ready()
+                if not self.layout.low_memory:  # A small server has no room for a compiler beside the board.
+                    compiler.start_if_requested()
                 while True:
                     actions.tick()
                     self._tick()
@@ -125,6 +129,7 @@ class Supervisor:
                     remover.tick(self._membership)
                     purges.tick()
                     backups.tick()
+                    compiler.tick()
                     self._security.tick()  # Renews TLS certificates.
                     control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
         except Stopped:
