@@ -27,7 +27,7 @@ def _import_compiled() -> tuple[ModuleType | None, str]:
     try:
         return importlib.import_module(_compiled_name()), "compiled"
     except (ModuleNotFoundError, OSError):  # A program that is frozen or zipped has no source files.
-        return None, "interpreted, which is slower; it was edited, or installed without a C compiler and Python's headers"
+        return None, "interpreted, which is slower; it is new or edited, or a C compiler or Python's headers are missing"
     except Exception as error:  # noqa: BLE001 - The source works, whatever is wrong with the extension.
         return None, f"interpreted, because its compiled form does not load: {error}"
 
