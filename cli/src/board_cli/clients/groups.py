@@ -1,6 +1,7 @@
 """Reads the offsets and the lag of the board's consumer groups, and waits until they have caught up."""
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -17,6 +18,8 @@ REQUEST_TIMEOUT_SECONDS = 3.0  # For each broker. It is generous, because a mach
 POLL_SECONDS = 0.1
 # How many snapshots in a row must show no lag: one alone may miss records that are sent while it is taken.
 SNAPSHOTS_WITHOUT_LAG = 2
+# A snapshot takes CPU time from the brokers and the consumers, so the pause is longer while a group is far behind.
+LARGE_LAG, LARGE_LAG_PAUSE_SECONDS = 200, 0.4
 
 
 class BrokerSilent(CliError):
@@ -68,6 +71,8 @@ def wait_for_groups(
         clean_snapshots = 0 if lag_descriptions else clean_snapshots + 1
         if clean_snapshots == SNAPSHOTS_WITHOUT_LAG:
             break
+        if any(lag > LARGE_LAG for lag in lags.values()):
+            time.sleep(LARGE_LAG_PAUSE_SECONDS)
     if failure is not None:
         raise failure
     return lag_descriptions
