@@ -14,7 +14,7 @@ from functools import partial
 from board_cli.terminal import Terminal
 from soak_results import GitError, commits_since, version_of
 
-from bench.board import console, pages, size, small_server, upkeep, work, work_commands
+from bench.board import console, first_minute, pages, size, small_server, upkeep, work, work_commands
 from bench.broker import comparison, image, tasks
 from bench.report import board_table, document, plot, table
 from bench.report.raw_results import RawResults, Result
@@ -56,6 +56,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         parts, settings = comparison.published(setup), comparison.settings(options)
         found[name] = Table(comparison.TITLES[setup], parts, measure, table.HEADER, rows, settings)
     page_rows = partial(board_table.rows_of_parts, bounds=pages.all_bounds())
+    first_rows = partial(board_table.rows_of_parts, bounds=first_minute.BOUNDS)
     work_rounds = 1 if is_trial else work.ROUNDS
     sizes = f"{of_pages.posts[0]:,} and {of_pages.posts[1]:,} posts"
     return found | {
@@ -64,6 +65,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         "console": _of_board(console.TITLE, partial(console.measure, of_console), console.BOUNDS, f"{of_console.kills} kills"),
         "tasks": Table(tasks.TITLE, ["all"], lambda _: iter(tasks.measure(of_tasks).items()), tasks.HEADER, tasks.rows),
         "image": _of_board(image.TITLE, image.measure, image.BOUNDS),
+        "first-minute": Table(first_minute.TITLE, [*first_minute.PARTS], first_minute.measure, board_table.HEADER, first_rows),
         "work": _of_board(work.TITLE, lambda: work.measure(work_rounds) + work_commands.measure(of_pages.posts[1]), work.BOUNDS),
         "upkeep": _of_board(upkeep.TITLE, lambda: [upkeep.measure(of_pages.posts)], upkeep.BOUNDS, sizes),
         "size": _of_board(size.TITLE, lambda: [size.measure_new_board(of_size)], size.BOUNDS),
