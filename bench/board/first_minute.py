@@ -80,7 +80,7 @@ def start_containers(clone: Clone) -> Figures:
         return {COMPOSE: clone.seconds_of("docker", "compose", "up", "--build", "--wait")}
     finally:
         clone.run("docker", "compose", "down", "--volumes", "--timeout", "0")
-        if images := clone.run("docker", "images", "--format", "{{.Repository}}", f"{project}/*").split():
+        if images := clone.run("docker", "images", "--format", "{{.Repository}}:{{.Tag}}", f"{project}/*").split():
             clone.run("docker", "rmi", *images)
 
 
