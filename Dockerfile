@@ -93,7 +93,7 @@ COPY --from=wheel /requirements.txt ./
 RUN python3 tools/install.py --quiet -r requirements.txt && pip uninstall --quiet --yes uv
 # A container cannot keep bytecode, so all is compiled here but the large parts that no service imports. Like pip, this ignores
 # the files that are no valid Python.
-RUN python3 -m compileall -qq -j 0 -x '/(pip|pdm|prompt_toolkit|pygments/lexers|django/contrib/gis|tests)/' /opt/venv/lib || true
+RUN python3 -m compileall -qq -j 0 -x '/(pip|pdm|prompt_toolkit|django/contrib/gis|tests)/' /opt/venv/lib || true
 
 FROM runtime AS dependencies
 COPY LICENSE constraints.txt ./
