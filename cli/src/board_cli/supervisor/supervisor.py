@@ -85,7 +85,8 @@ class Supervisor:
             low_memory=layout.low_memory,
         )
         self._security = Security(layout, say)
-        self._forks = Forks(layout, self.raise_if_stopped, say)
+        self._during_imports = self._during("importing modules")
+        self._forks = Forks(layout, self._while_forking, say)
         self._membership = Membership.initial(layout.brokers)
         self._reloader = ReloaderProcess(layout) if reloads else None
         self._shown_errors: set[str] = set()  # The last lines of the tracebacks that were shown since the last save.
@@ -213,6 +214,13 @@ class Supervisor:
                 self.say(reminder.line(what))
 
         return check
+
+    def _while_forking(self) -> None:
+        """The check while a fork server is awaited. Its imports take long at the first start, which has no bytecode yet."""
+        if self.state.phase == "starting":
+            self._during_imports()
+        else:
+            self.raise_if_stopped()
 
     def _child(self, spec: ProcessSpec) -> Child:
         return Child(spec, self.layout.log_file(spec.name), self._forks.fork)
