@@ -318,8 +318,10 @@ def test_bytecode_of_the_libraries_is_compiled_for_the_full_tier_and_not_for_a_s
     compiled = checkout.calls_path.with_suffix(".bytecode")
     checkout.run("up")
     assert f"{checkout.venv}/lib" not in compiled.read_text()
+    assert (checkout.venv / ".board-without-bytecode").exists()
     checkout.run("test", "--full")
     assert f"{checkout.venv}/lib" in compiled.read_text()
+    assert not (checkout.venv / ".board-without-bytecode").exists()
 
 
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:

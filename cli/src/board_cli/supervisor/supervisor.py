@@ -32,7 +32,7 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES, Service
-from board_cli.startup import feature_levels, quorum_addresses, stores
+from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores
 from board_cli.startup.loop_compiler import LoopCompiler
 from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
@@ -150,6 +150,9 @@ class Supervisor:
     def _start(self) -> None:
         """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self.layout)
+        if self.layout.low_memory and bytecode.MISSING.exists():
+            self.say("compiling bytecode (once), which saves memory")
+            run_in_fork(bytecode.compile_libraries, self._during("compiling bytecode"), self.say)
         has_earlier_log = (self.layout.data / CLUSTER_FILE).exists() and not self.layout.republish_marker.exists()
         self._security.prepare()  # Writes the secrets of a secured board.
         stores.name_cluster(self.layout)
