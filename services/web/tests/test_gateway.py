@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 import uvicorn
+import uvloop
 from board_web.asgi_helpers import Receive, Scope, Send, refuse
 from board_web.clients import http as pages_client
 from board_web.gateway import forwarding, routes, upstream
@@ -27,6 +28,15 @@ from waiting import wait_until
 HOST = "127.0.0.1"
 DJANGO = 418  # The status of the application behind the gateway.
 MIB = 1 << 20
+# The stub closes the connection after each of these.
+RAW_RESPONSES = {
+    "chunks": b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\nX-Other: 1\r\n\r\n",
+    "no-length": b"HTTP/1.0 200 OK\r\n\r\n{}",
+    "interim": b"HTTP/1.1 103 Early Hints\r\nX-Other: 1\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}",
+    "twice": b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP/1.1 404 \r\nX-Other: 1\r\nContent-Length: 1\r\n\r\nx",
+    "cut-chunks": b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n",
+    "no-http": b"-ERR unknown command\r\n",
+}
 
 
 @dataclass
@@ -78,6 +88,7 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"{}")
 
     def fail(self, fault: str) -> None:
+        self.wfile.write(RAW_RESPONSES.get(fault, b""))
         if fault in ("cut", "trickle"):
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n{")
         if fault == "hang":
@@ -131,10 +142,16 @@ def address(stub: Stub, monkeypatch: pytest.MonkeyPatch) -> Iterator[Address]:
     services = {name: replace(service, url=url) for name, service in routes.services().items()}
     services["tags"] = routes.Service("tags", url, ("/tags/v1/tags/{name}",))
     monkeypatch.setattr(routes, "services", lambda: services)
-    config = uvicorn.Config(forwarding.Gateway(django), lifespan="off", ws="none", log_config=None, proxy_headers=False)
+    gateway = forwarding.Gateway(django)
+    config = uvicorn.Config(gateway, lifespan="off", ws="none", log_config=None, proxy_headers=False)
     server = uvicorn.Server(config)
+
+    async def serve(listener: socket.socket) -> None:
+        with closing(gateway):
+            await server.serve([listener])
+
     with socket.create_server((HOST, 0)) as listener:
-        thread = threading.Thread(target=server.run, args=([listener],))
+        thread = threading.Thread(target=uvloop.run, args=(serve(listener),))
         thread.start()
         yield Address(listener.getsockname()[1])
         stub.released.set()
@@ -247,7 +264,24 @@ def test_django_refuses_a_wrong_host_and_plain_http(address: Address, settings: 
     assert address.ask("GET", "/v1/articles").status == DJANGO
 
 
-@pytest.mark.parametrize("fault", ["close", "cut"])
+def test_each_framing_of_a_response_is_read(address: Address) -> None:
+    for framing in ("chunks", "no-length", "interim", "twice"):
+        reply = address.ask("GET", f"/v1/articles?fault={framing}")
+        assert (reply.status, reply.body, reply.headers["X-Other"]) == (200, b"{}", None), framing
+
+
+def test_a_get_is_repeated_once(address: Address, stub: Stub) -> None:
+    assert address.ask("GET", "/v1/articles?fault=close").problem == (502, "unavailable")
+    assert len(stub.received) == 2
+
+
+def test_a_header_with_a_line_break_is_not_sent(stub: Stub) -> None:
+    service = upstream.Upstream(f"http://{HOST}:{stub.server_port}")
+    with pytest.raises(ValueError, match="line break"):
+        uvloop.run(service.send(upstream.Request("GET", "/", {"prefer": "two\nlines"}, b"")))
+
+
+@pytest.mark.parametrize("fault", ["close", "cut", "cut-chunks", "no-http"])
 def test_a_broken_response_is_a_problem_and_a_post_is_not_repeated(address: Address, stub: Stub, fault: str) -> None:
     reply = address.ask("POST", f"/v1/articles?fault={fault}")
     assert reply.problem == (502, "unavailable")
@@ -268,9 +302,9 @@ def test_a_slow_service_meets_the_deadline(address: Address, monkeypatch: pytest
 def test_a_hung_service_holds_up_only_itself(address: Address, stub: Stub, monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
     monkeypatch.setattr(upstream, "QUEUE_SECONDS", 60)
     monkeypatch.setattr(f"board_web.gateway.{limit}", 0)
-    with ThreadPoolExecutor(upstream.THREADS) as clients:
-        hung = [clients.submit(address.ask, "POST", "/v1/articles?fault=hang") for _ in range(upstream.THREADS)]
-        wait_until(lambda: len(stub.received) == upstream.THREADS, "all threads to hang")
+    with ThreadPoolExecutor(upstream.CONNECTIONS) as clients:
+        hung = [clients.submit(address.ask, "POST", "/v1/articles?fault=hang") for _ in range(upstream.CONNECTIONS)]
+        wait_until(lambda: len(stub.received) == upstream.CONNECTIONS, "all connections to hang")
         assert address.ask("GET", "/v1/articles").problem == (503, "unavailable")
         assert address.ask("GET", "/v1/comments").status == 200
         assert address.ask("GET", "/").status == DJANGO

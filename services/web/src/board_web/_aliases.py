@@ -1,7 +1,7 @@
 """Maps the former names in this package to today's, so that old imports keep working. `tinykraft_wire.aliases` applies it.
 
 A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
-Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`,
+Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`, `gateway.upstream.CHUNK_BYTES`,
 `pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, and `pages.views.articles.PAGES_SEARCHED_MAX`.
 """
 
@@ -17,6 +17,7 @@ ALIASES = {
     "board_web.server.process:PAGE_VIEWERS_MAX": "board_web.server.layers:PAGE_VIEWERS_MAX",
     "board_web.server.process:VIEWERS_MAX": "board_web.server.layers:VIEWERS_MAX",
     "board_web.server.process:LOADERS": "board_web.server.startup:LOADERS",
+    "board_web.gateway.upstream:THREADS": "board_web.gateway.upstream:CONNECTIONS",
     "board_web.mail.reset_mail:PERMANENT": "board_web.mail.mailer:PERMANENT",
     "board_web.console.contents:Json": "board_web.clients.board:Json",
     "board_web.console.contents:Texts": "board_web.clients.board:Json",

@@ -16,8 +16,9 @@ from servicekit.telemetry import tracing
 
 from board_web.asgi_helpers import Application, Receive, Scope, Send, response_start
 from board_web.gateway import headers, refusals, routes, upstream
+from board_web.gateway.connection import BadGateway, Response
 from board_web.gateway.routes import Service
-from board_web.gateway.upstream import BadGateway, Busy, Request, Response, Upstream
+from board_web.gateway.upstream import Busy, Request, Upstream
 from board_web.request_threads import BODY_SECONDS, environ_of, read_body
 
 # A pending request holds one of the server's connections, most of which must stay free for the pages.
@@ -62,6 +63,11 @@ class Gateway:
             with suppress(TimeoutError):
                 await asyncio.wait_for(read_body(receive), BODY_SECONDS)
             await send({"type": "http.response.body", "body": b""})
+
+    def close(self) -> None:
+        """Close the idle connections. Call this before the event loop ends."""
+        for destination in self._upstreams.values():
+            destination.close()
 
     def _service_for(self, path: str) -> Service | None:
         if "/v1/" not in path:
@@ -109,8 +115,8 @@ class Gateway:
         return Response(response.status, headers.for_client(response.headers, service, request.get_host()), response.body)
 
     def _has_room(self, destination: Upstream) -> bool:
-        """A service with a free thread always has room, however many requests wait for the others."""
-        if destination.pending < upstream.THREADS:
+        """A service with a free connection always has room, however many requests wait for the others."""
+        if destination.pending < upstream.CONNECTIONS:
             return True
         all_pending = sum(other.pending for other in self._upstreams.values())
         return destination.pending < PENDING_MAX and all_pending < ALL_PENDING_MAX
@@ -145,6 +151,6 @@ def _target(path: str, query: bytes) -> str:
     """Encode the path that was matched, so that the service decodes exactly that one, however the client has spelled it."""
     if not query:
         return quote(path)
-    # If one percent sign began no escape, urllib3 would encode those of all escapes again.
+    # A percent sign that begins no escape is not valid in a URL.
     encoded_query = STRAY_PERCENT.sub("%25", quote(query, safe=QUERY_PUNCTUATION))
     return f"{quote(path)}?{encoded_query}"

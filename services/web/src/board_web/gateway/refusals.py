@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from servicekit import correlation
 from servicekit.rest import problems
 
-from board_web.gateway.upstream import Response
+from board_web.gateway.connection import Response
 
 log = logging.getLogger(__name__)
 

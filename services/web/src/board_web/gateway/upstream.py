@@ -1,36 +1,33 @@
 """Sends forwarded requests to one service, within a deadline.
 
-Each service has its own threads and connections (a bulkhead), so one that hangs delays neither the pages nor the others.
+Each service has its own connections (a bulkhead), so one that hangs delays neither the pages nor the others.
 """
 
 import asyncio
-import time
+import socket
+import ssl
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from http.client import HTTP_PORT, HTTPS_PORT
 from urllib.parse import urlsplit
 
-import urllib3
-from servicekit.rest.connections import pool_manager
-from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
-from urllib3.exceptions import HTTPError, ReadTimeoutError
+from servicekit.rest.retrying import IDEMPOTENT_METHODS
 
 from board_web.elastic_threads import ElasticThreads
-from board_web.request_threads import Headers
+from board_web.gateway.connection import BadGateway, Connection, Response
 
-THREADS = 16
-QUEUE_SECONDS = 5.0  # How long a request may wait for a thread.
+CONNECTIONS = 16
+QUEUE_SECONDS = 5.0  # How long a request may wait for a connection.
 CONNECT_SECONDS = 2.0
 DEADLINE_SECONDS = 15.0  # The limit for the wait, the connection and the whole response together.
 RESPONSE_BYTES_MAX = 32 << 20
-CHUNK_BYTES = 64 << 10
+CHUNK_BYTES = 64 << 10  # Only released programs use this.
+ATTEMPTS = 2  # A connection fails when a replica stops, and the next one reaches another replica.
 
 
 class Busy(Exception):
     """The request was not sent, because too many others wait for the service."""
-
-
-class BadGateway(Exception):
-    """The service is down, or its response is broken or too large. The text completes "the service …"."""
 
 
 @dataclass(frozen=True)
@@ -41,88 +38,93 @@ class Request:
     body: bytes
 
 
-@dataclass(frozen=True)
-class Response:
-    status: int
-    headers: Headers
-    body: bytes
-
-
 class Upstream:
-    """One service. Threads and connections are created when requests need them."""
+    """One service. Connections are opened when requests need them."""
 
     def __init__(self, url: str) -> None:
-        self.pending = 0  # The requests that wait for a thread or for their response.
-        self._base_path = urlsplit(url).path.rstrip("/")
-        self._connections = pool_manager(THREADS).connection_from_url(url)
-        self._threads = ElasticThreads(THREADS, "gateway")
-        self._free_threads = asyncio.Semaphore(THREADS)
+        self.pending = 0  # The requests that wait for a connection or for their response.
+        self._url = urlsplit(url)
+        self._tls = ssl.create_default_context() if self._url.scheme == "https" else None
+        self._idle: list[Connection] = []
+        self._free_connections = asyncio.Semaphore(CONNECTIONS)
+        # The name of a stopped container may take seconds to fail, which would occupy the event loop's few shared threads.
+        self._resolver = ElasticThreads(CONNECTIONS, "gateway")
 
     async def send(self, request: Request) -> Response:
         """Return the service's response, whatever its status. Raises Busy, BadGateway or TimeoutError."""
-        deadline = time.monotonic() + DEADLINE_SECONDS
         self.pending += 1
         try:
-            await self._reserve_thread()
-            exchange = asyncio.get_running_loop().run_in_executor(self._threads, self._exchange, request, deadline)
-            # A thread cannot be cancelled, so it stays reserved until it has finished, also after a timeout.
-            exchange.add_done_callback(self._release_thread)
-            await asyncio.wait([exchange], timeout=deadline - time.monotonic())
-            if not exchange.done():
-                raise TimeoutError
-            return exchange.result()
+            async with asyncio.timeout(DEADLINE_SECONDS):
+                await self._reserve_connection()
+                try:
+                    return await self._exchange(request)
+                finally:
+                    self._free_connections.release()
         finally:
             self.pending -= 1
 
-    async def _reserve_thread(self) -> None:
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().close()
+
+    async def _reserve_connection(self) -> None:
         try:
             async with asyncio.timeout(QUEUE_SECONDS):
-                await self._free_threads.acquire()
+                await self._free_connections.acquire()
         except TimeoutError:
             raise Busy from None
 
-    def _release_thread(self, exchange: asyncio.Future[Response]) -> None:
-        self._free_threads.release()
-        exchange.exception()  # Without this call, asyncio would log an error that comes after the deadline.
+    async def _exchange(self, request: Request) -> Response:
+        """Try again if the connection was refused, or was closed under an idempotent request (RFC 9110, 9.2.2)."""
+        encoded = self._encode(request)
+        for _ in range(ATTEMPTS):
+            connection = self._take_idle() or await self._connect()
+            if connection is None:
+                continue
+            try:
+                return await connection.exchange(request.method, encoded, RESPONSE_BYTES_MAX)
+            except ConnectionResetError:
+                self.close()  # The others may lead to the same dead process.
+                if request.method not in IDEMPOTENT_METHODS:
+                    break
+            finally:
+                if connection.is_open:
+                    self._idle.append(connection)
+        raise BadGateway("does not answer")
 
-    def _exchange(self, request: Request, deadline: float) -> Response:
+    def _encode(self, request: Request) -> bytes:
+        """Raises ValueError for a line break in the target or a header, with which one request would become two."""
+        headers = {name.lower(): value for name, value in request.headers.items()}
+        headers.setdefault("host", self._url.netloc)
+        if request.body or request.method not in ("GET", "HEAD"):
+            headers["content-length"] = str(len(request.body))
+        lines = [f"{request.method} {self._url.path.rstrip('/')}{request.target} HTTP/1.1"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        if any("\r" in line or "\n" in line for line in lines):
+            raise ValueError("the target and the headers of a request must have no line break")
+        return "\r\n".join(lines).encode("latin-1") + b"\r\n\r\n" + request.body
+
+    def _take_idle(self) -> Connection | None:
+        while self._idle:
+            connection = self._idle.pop()
+            if connection.is_open:
+                return connection
+        return None
+
+    async def _connect(self) -> Connection | None:
+        """Connect to the first of the service's addresses that accepts. Return None if none does."""
+        loop = asyncio.get_running_loop()
+        port = self._url.port or (HTTPS_PORT if self._tls else HTTP_PORT)
+        resolve = partial(socket.getaddrinfo, self._url.hostname, port, type=socket.SOCK_STREAM)
         try:
-            begin = partial(self._begin, request, deadline)
-            response = with_reconnect(begin, is_idempotent=request.method in IDEMPOTENT_METHODS)
-            return Response(response.status, list(response.headers.items()), _read_body(response, deadline))
-        except ReadTimeoutError as error:
-            raise TimeoutError from error
-        except HTTPError as error:
-            raise BadGateway("does not answer") from error
-
-    def _begin(self, request: Request, deadline: float) -> urllib3.BaseHTTPResponse:
-        """Send the request, and read the headers of the response."""
-        seconds_left = deadline - time.monotonic()
-        if seconds_left <= 0:
-            raise TimeoutError
-        return self._connections.urlopen(
-            request.method,
-            self._base_path + request.target,
-            body=request.body or None,
-            headers=request.headers,
-            timeout=urllib3.Timeout(connect=CONNECT_SECONDS, read=seconds_left),
-            redirect=False,
-            preload_content=False,
-            decode_content=False,
-        )
-
-
-def _read_body(response: urllib3.BaseHTTPResponse, deadline: float) -> bytes:
-    body = bytearray()
-    try:
-        while chunk := response.read1(CHUNK_BYTES):
-            body += chunk
-            if len(body) > RESPONSE_BYTES_MAX:
-                raise BadGateway(f"has answered with more than {RESPONSE_BYTES_MAX} bytes")
-            if time.monotonic() > deadline:
-                raise TimeoutError
-    finally:
-        # After a complete response the connection is back in the pool already. This closes only one with unread bytes.
-        response.close()
-        response.release_conn()
-    return bytes(body)
+            addresses = await loop.run_in_executor(self._resolver, resolve)
+        except OSError:
+            return None
+        name = self._url.hostname if self._tls else None  # The certificate must have this name.
+        for *_, address in addresses:
+            with suppress(OSError):  # That includes the timeout.
+                connecting = loop.create_connection(Connection, str(address[0]), port, ssl=self._tls, server_hostname=name)
+                async with asyncio.timeout(CONNECT_SECONDS):
+                    return (await connecting)[1]
+        return None

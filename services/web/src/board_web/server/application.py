@@ -56,8 +56,10 @@ class WebApplication:
     def end_streams(self) -> None:
         for task in self._tasks:
             task.cancel()
-        for follower in self._layers.followers if self._layers is not None else ():
-            follower.end()
+        if self._layers is not None:
+            self._layers.gateway.close()
+            for follower in self._layers.followers:
+                follower.end()
 
     def close(self) -> None:
         """Finish what the process would lose or leave behind at its exit."""

@@ -46,7 +46,8 @@ class Layers:
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
         # Each layer passes on what is not its own.
-        inner = CrossOrigin(Streams(Gateway(Uploads(RequestThreads(views))), feed, pages))
+        self.gateway = Gateway(Uploads(RequestThreads(views)))
+        inner = CrossOrigin(Streams(self.gateway, feed, pages))
         self.application: Application = ServeStaticASGI(
             RefuseProxies(inner) if settings.DEBUG else inner,
             root=None if settings.DEBUG else settings.STATIC_ROOT,
