@@ -18,7 +18,7 @@ MINJI, JUN, BLOCKED = 1, 2, 3
 def test_statements_of_a_post_a_comment_and_a_badge(board) -> None:
     post = board.post(MINJI)
     operations = lambda: board.post(MINJI), lambda: board.comment(JUN, post), lambda: badges.publish_counts([MINJI, JUN])
-    assert [len(statements_of(operation)) for operation in operations] == [15, 18, 2]
+    assert [len(statements_of(operation)) for operation in operations] == [13, 18, 2]
 
 
 @pytest.mark.parametrize("second_board", ["everybody", "staff"])

@@ -138,10 +138,12 @@ class Notifier:
     def sync_dependents(self, text: Text) -> None:
         """Handle the comments, replies and decisions that arrived before this text, now that its writer is known."""
         assert text.writer_id is not None
-        dependents = where(Text, "parent = %s", text.key) if text.is_comment else where(Text, "article_id = %s", text.article_id)
+        if text.is_comment:
+            dependents = where(Text, "parent = %s", text.key)
+        else:
+            dependents = where(Text, 'article_id = %s AND "key" <> %s', text.article_id, text.key)
         for dependent in sorted(dependents, key=lambda dependent: dependent.created_at or self._now):
-            if dependent.key != text.key:
-                self.sync_notifications(dependent)
+            self.sync_notifications(dependent)
         for decision in where(Decision, "subject = %s", text.key):
             self.notify_of_decision(decision, text.writer_id, text)
             decision.delete()

@@ -6,7 +6,7 @@ from datetime import datetime
 from board_events import article
 from board_rules import mentions
 from board_rules.excerpts import excerpt
-from django.db.models import Q
+from servicekit.db.plain_sql import rows
 from servicekit.envelope import Envelope
 
 from notification import badges
@@ -50,13 +50,15 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     # The first event that names the writer is no move, because the article was in no board before.
     is_moved = text.writer_id is not None and content is not None and _is_move(text, event, content)
     reveals_writer = origin is not None and _take_origin(text, origin, version)
+    has_mentions = False
     if version >= text.version:
         text.version = version
-        _update_content(text, content, notifier, is_new=stored is None)
+        has_mentions = _update_content(text, content, notifier, is_new=stored is None)
     # Most republished texts are unchanged, and need no write.
     if reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
         text.save(force_insert=stored is None)
-    notifier.sync_notifications(text, is_new=stored is None)
+    if stored is not None or text.is_comment or has_mentions:  # A new article without mentions concerns only followers.
+        notifier.sync_notifications(text, is_new=stored is None)
     if reveals_writer:
         notifier.sync_dependents(text)  # Handles the comments and decisions that arrived before this text.
         notifier.notify_followers(text, content.board_id if content is not None else "")
@@ -64,7 +66,15 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
         notifier.notify_of_move(text, event.time)
     # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new comment has no earlier recipients.
     if text.is_shown != was_shown and not (stored is None and text.is_comment):
-        badges.mark_recipients_changed(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
+        _mark_badges_changed(text)
+
+
+def _mark_badges_changed(text: Text) -> None:
+    if text.is_comment:
+        badges.mark_recipients_changed(Notification.objects.filter(cause=text.key))
+    # A new article rarely has notifications, and this check costs far less than the ORM's query.
+    elif rows("SELECT 1 FROM notification WHERE article_id = %s LIMIT 1", text.key):
+        badges.mark_recipients_changed(Notification.objects.filter(article=text.key))
 
 
 def _take_origin(text: Text, origin: Origin, version: int) -> bool:
@@ -92,8 +102,8 @@ def _is_move(text: Text, event: Envelope[object], content: Content) -> bool:
     return text.is_shown and event.republished is None and event.time > datetime.fromisoformat(content.written_at)
 
 
-def _update_content(text: Text, content: Content | None, notifier: Notifier, *, is_new: bool) -> None:
-    """Set the text's visibility, board and excerpt, and store its @mentions."""
+def _update_content(text: Text, content: Content | None, notifier: Notifier, *, is_new: bool) -> bool:
+    """Set the text's visibility, board and excerpt, and store its @mentions. Return whether it has any."""
     # Nothing is kept of what a deleted account wrote. Its article stays visible, because that has the comments of others.
     kept = content if content is not None and not notifier.has_left(text.writer_id) else None
     text.is_shown = (kept if text.is_comment else content) is not None
@@ -107,6 +117,7 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
     if kept is not None and (new_words := [word for word in words if word not in stored_words]):
         at = datetime.fromisoformat(kept.written_at)
         Mention.objects.bulk_create(resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words]))
+    return bool(words)
 
 
 def resolve_members(mention_rows: list[Mention]) -> list[Mention]:
