@@ -8,6 +8,7 @@ event. `Ranking(index, limit)` selects a page by descending score and id. In eac
 
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from threading import Thread
 
 import pytest
@@ -119,6 +120,13 @@ def test_a_thread_that_ends_leaves_no_connection_behind(own_valkey, name: str) -
     del store
     wait_until(lambda: len(watcher.client_list()) == 1, "only the watcher to be connected")
     watcher.close()
+
+
+def test_threads_that_have_ended_do_not_count_towards_the_pools_limit(valkey_server, name: str) -> None:
+    store = ProjectionStore(connect(f"{valkey_server.url}?max_connections=2"), name)
+    for _ in range(3):
+        with ThreadPoolExecutor(1) as thread:
+            assert thread.submit(store.read, "article", ["1"]).result().found[0].id == "1"
 
 
 @pytest.mark.full

@@ -257,7 +257,9 @@ class Reader:
     def _command(self, *command: str | int) -> Any:
         holder: _ThreadConnection | None = getattr(self._of_thread, "holder", None)
         if holder is None:
-            holder = self._of_thread.holder = _ThreadConnection(self._pool.make_connection())
+            # The pool's `make_connection` would count those of ended threads too, and refuse the 101st.
+            connection = self._pool.connection_class(**self._pool.connection_kwargs)
+            holder = self._of_thread.holder = _ThreadConnection(connection)
         try:
             return _exchange(holder.connection, command)
         except ConnectionError:
