@@ -9,6 +9,7 @@ import subprocess
 import sys
 import uuid
 from collections.abc import Iterator
+from copy import copy
 from itertools import count
 
 import pytest
@@ -189,3 +190,16 @@ def test_processes_get_different_ids(database: Database) -> None:
     assert len(made) == len(set(made)) == 12_000
     assert {parts(snowflake)[1] for snowflake in made} == set(WorkerLease.objects.values_list("number", flat=True))
     assert WorkerLease.objects.count() == 4
+
+
+def test_a_forked_process_leases_as_another_holder(clock: Clock) -> None:
+    holders: list[uuid.UUID] = []
+
+    def take(holder: uuid.UUID, now_ms: int) -> int:
+        holders.append(holder)
+        return len(holders)
+
+    parent = Generator(clock, take)
+    for process in (copy(parent), parent):
+        process.next_id()
+    assert len(set(holders)) == 2

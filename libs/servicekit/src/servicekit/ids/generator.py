@@ -85,7 +85,9 @@ class Generator:
             if self._number is not None and self._renew(self._number, self._holder, now):
                 self._expires_ms = now + leases.LEASE_MS
                 return
-            self._number = self._take(self._holder, now)
+            holder = uuid.uuid4()  # Forked processes inherit the former one, and must not renew each other's leases.
+            self._number = self._take(holder, now)
+            self._holder = holder
         except DatabaseError as error:
             if self._number is not None and now < self._expires_ms:
                 return  # The lease still holds; the next id tries again.
