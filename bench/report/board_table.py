@@ -1,4 +1,4 @@
-"""Builds, prints and records the result table of a board benchmark, whose figures have upper bounds and no comparison."""
+"""Builds, prints and records the result table of a board benchmark, whose figures have bounds and no comparison."""
 
 import statistics
 from collections.abc import Mapping
@@ -9,6 +9,15 @@ from bench.report.table import MISSED, OURS, Figures, Results, Row, failure_cell
 HEADER = ("metric", "measured", "spread", "bound", "verdict")
 
 
+class AtLeast(float):
+    """A lower bound. A plain number is an upper bound."""
+
+
+def _verdict(value: float, bound: float) -> tuple[str, str]:
+    sign, holds = (">=", value >= bound) if isinstance(bound, AtLeast) else ("<=", value <= bound)
+    return f"must be {sign} {bound:g}", "holds" if holds else MISSED
+
+
 def rows(rounds: list[Figures], bounds: Mapping[str, float]) -> list[Row]:
     """Return a row with the median, range and verdict of each figure. Figures with a bound come first."""
     names = dict.fromkeys([*bounds, *(name for figures in rounds for name in figures)])
@@ -17,7 +26,7 @@ def rows(rounds: list[Figures], bounds: Mapping[str, float]) -> list[Row]:
         if values := [figures[name] for figures in rounds if name in figures]:
             value, bound = statistics.median(values), bounds.get(name)
             spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
-            verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else MISSED)
+            verdict = ("", "") if bound is None else _verdict(value, bound)
             table_rows.append((name, rounded(value), spread, *verdict))
     return table_rows
 
