@@ -19,9 +19,9 @@ from typing import Any
 import pytest
 import uvicorn
 import uvloop
-from board_web.asgi_helpers import Receive, Scope, Send, refuse
 from board_web.clients import http as pages_client
 from board_web.gateway import forwarding, routes, upstream
+from servicekit.rest.serving.asgi import Receive, Scope, Send, refuse
 from servicekit.telemetry import middleware as telemetry
 from waiting import wait_until
 

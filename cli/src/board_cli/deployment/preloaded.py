@@ -45,7 +45,7 @@ MODULES = (
     "prometheus_client",
     "redis",
     "urllib3",
-    "waitress",
+    *("uvicorn.lifespan.off", "uvicorn.loops.auto", "uvicorn.loops.uvloop"),
     *("celery.app.events", "celery.contrib.django.task", "celery.worker.autoscale", "celery.worker.consumer.delayed_delivery"),
     *("django.db.backends.dummy.base", "django.middleware.security", "django.utils.translation.reloader", "encodings.utf_8_sig"),
     "pkgutil",  # for running manage.py

@@ -13,10 +13,11 @@ import pytest
 import requests
 from draining import assert_drains
 from service_suite import ServiceProcess
+from servicekit.rest.server import WEB_THREADS
 
 pytestmark = pytest.mark.full
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
-# A service without the middleware that sets Content-Length, with each kind of response that waitress sends in its own way.
+# A service without the middleware that sets Content-Length, with each kind of response that the server sends in its own way.
 RESPONSES_SERVICE = """
 import itertools, os, sys
 sys.path.insert(0, os.environ["SAMPLE_PATH"])
@@ -32,6 +33,7 @@ urlpatterns = [
     urls.path("file", lambda request: http.FileResponse(open(__file__, "rb"))),
     urls.path("endless", lambda request: http.StreamingHttpResponse(itertools.repeat(b"more"))),
     urls.path("status/<int:status>", lambda request, status: http.HttpResponse(b"body", status=status)),
+    urls.path("echo", lambda request: http.HttpResponse(request.headers.get("X-Forwarded-For") or request.read())),
     urls.path("broken", broken),
 ]
 settings.ROOT_URLCONF, settings.MIDDLEWARE = "__main__", []
@@ -45,15 +47,16 @@ def test_open_connections_are_served_after_sigterm(tmp_path: Path) -> None:
 
 
 def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
-    # With a limit of -1 s in this manage.py, every request has waited too long.
+    # With a limit of -1 s in this manage.py, every request has waited too long, and every connection is too old.
     (manage := tmp_path / "manage.py").write_text(
         f"import sys\nsys.path.insert(0, {str(MANAGE.parents[1])!r})\n"
         "from servicekit.rest import server\nfrom servicekit.runtime.command_line import main\n"
-        "server.QUEUE_SECONDS = -1\nmain('sample_service.settings')\n"
+        "server.QUEUE_SECONDS = server.KEEP_ALIVE_SECONDS = -1\nmain('sample_service.settings')\n"
     )
     with ServiceProcess(manage, "web", tmp_path / "log") as web:
         answer = requests.post(f"{web.url}/v1/things", timeout=30)
     assert (answer.status_code, answer.headers["Retry-After"], answer.json()["code"]) == (503, "1", "unavailable")
+    assert answer.headers["Connection"] == "close"
 
 
 def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:
@@ -75,4 +78,18 @@ def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:
             with socket.create_connection(("127.0.0.1", web.port), timeout=30) as connection:
                 connection.sendall(f"{start}\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
                 head, _, body = connection.makefile("rb").read(10_000).decode().partition("\r\n\r\n")
-            assert (head.split()[1], re.findall(r"Content-Length: (\d+)", head), body) == (status, lengths, ""), start
+            assert (head.split()[1], re.findall(r"(?i)Content-Length: (\d+)", head), body) == (status, lengths, ""), start
+
+
+def test_large_bodies_and_streams_pass_and_a_client_that_leaves_frees_its_thread(tmp_path: Path) -> None:
+    (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE)
+    with ServiceProcess(manage, "web", tmp_path / "log", SAMPLE_PATH=str(MANAGE.parents[1])) as web:
+        for _ in range(WEB_THREADS + 1):
+            with requests.get(f"{web.url}/endless", stream=True, timeout=30) as stream:
+                assert stream.raw.read(8) == b"moremore"
+        assert requests.get(f"{web.url}/file", timeout=30).text == RESPONSES_SERVICE
+        chunks = [bytes(1 << 20), b"end"]
+        answer = requests.post(f"{web.url}/echo", iter(chunks), headers={"X-Forwarded-For": "forged"}, timeout=30)
+        assert answer.content == b"".join(chunks)
+        assert "Date" in answer.headers
+    assert "Traceback" not in web.log_text()

@@ -5,12 +5,10 @@ synchronous views, that is most of the cost of a small page.
 """
 
 import asyncio
-import io
 import json
 import time
 from collections.abc import Callable
 from typing import Any, TypeVar
-from urllib.parse import unquote_to_bytes
 
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX
 from django.conf import settings
@@ -18,10 +16,9 @@ from django.core.exceptions import RequestDataTooBig
 from django.http import StreamingHttpResponse
 from servicekit.rest import problems
 from servicekit.rest.server import WEB_BODY_BOUNDS
+from servicekit.rest.serving.asgi import WITHOUT_BODY, Message, Receive, Scope, Send, environ_of, refuse, response_start
+from servicekit.runtime.elastic_threads import ElasticThreads
 from servicekit.telemetry.middleware import count_request
-
-from board_web.asgi_helpers import WITHOUT_BODY, Message, Receive, Scope, Send, refuse, response_start
-from board_web.elastic_threads import ElasticThreads
 
 T = TypeVar("T")
 REQUESTS_MAX = 32  # The default number of threads, and so of concurrent requests.
@@ -147,30 +144,3 @@ async def read_body(receive: Receive) -> bytes | None:
         if not message.get("more_body", False):
             break
     return b"".join(parts)
-
-
-def environ_of(scope: Scope, body: bytes) -> Environ:
-    """Build the WSGI environment (PEP 3333) of an ASGI request. Its strings are bytes decoded as Latin-1."""
-    (host, port), client = scope["server"], scope["client"]
-    environ = {
-        "REQUEST_METHOD": scope["method"],
-        "SCRIPT_NAME": "",
-        "PATH_INFO": unquote_to_bytes(scope["raw_path"]).decode("latin-1"),
-        "QUERY_STRING": scope["query_string"].decode("latin-1"),
-        "SERVER_NAME": host,
-        "SERVER_PORT": str(port),
-        "SERVER_PROTOCOL": f"HTTP/{scope['http_version']}",
-        "REMOTE_ADDR": client[0] if client else "",
-        "wsgi.url_scheme": scope["scheme"],
-        "wsgi.input": io.BytesIO(body),
-    }
-    for raw_name, raw_value in scope["headers"]:
-        name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
-        # A header with an underscore could be used to spoof one with a hyphen.
-        if "_" in name:
-            continue
-        key = name.upper().replace("-", "_")
-        key = key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
-        separator = "; " if key == "HTTP_COOKIE" else ","
-        environ[key] = f"{environ[key]}{separator}{value}" if key in environ else value
-    return environ | {"CONTENT_LENGTH": str(len(body))}  # A chunked request has no Content-Length of its own.

@@ -17,7 +17,7 @@ from unittest.mock import Mock
 import pytest
 import uvicorn
 from board_web import request_threads
-from board_web.server import protocol
+from servicekit.rest.serving import protocol
 from uvicorn.server import ServerState
 from waiting import wait_until
 

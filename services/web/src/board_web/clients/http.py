@@ -22,12 +22,12 @@ from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
 from servicekit.runtime.circuit_breaker import CircuitBreaker
+from servicekit.runtime.elastic_threads import ElasticThreads
 from servicekit.telemetry import tracing
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
 from board_web.clients import reader
-from board_web.elastic_threads import ElasticThreads
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -9,8 +9,8 @@ from http import HTTPStatus
 from typing import cast
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
+from servicekit.rest.serving.asgi import WITHOUT_BODY
 
-from board_web.asgi_helpers import WITHOUT_BODY
 from board_web.request_threads import Headers
 
 

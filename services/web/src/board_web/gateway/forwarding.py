@@ -11,15 +11,15 @@ from django.conf import settings
 from django.core.exceptions import DisallowedHost
 from django.http import HttpRequest
 from servicekit import correlation
+from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, environ_of, response_start
 from servicekit.telemetry import middleware as telemetry
 from servicekit.telemetry import tracing
 
-from board_web.asgi_helpers import Application, Receive, Scope, Send, response_start
 from board_web.gateway import headers, refusals, routes, upstream
 from board_web.gateway.connection import BadGateway, Response
 from board_web.gateway.routes import Service
 from board_web.gateway.upstream import Busy, Request, Upstream
-from board_web.request_threads import BODY_SECONDS, environ_of, read_body
+from board_web.request_threads import BODY_SECONDS, read_body
 
 # A pending request holds one of the server's connections, most of which must stay free for the pages.
 PENDING_MAX = 128

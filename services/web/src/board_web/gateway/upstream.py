@@ -13,8 +13,8 @@ from http.client import HTTP_PORT, HTTPS_PORT
 from urllib.parse import urlsplit
 
 from servicekit.rest.retrying import IDEMPOTENT_METHODS
+from servicekit.runtime.elastic_threads import ElasticThreads
 
-from board_web.elastic_threads import ElasticThreads
 from board_web.gateway.connection import BadGateway, Connection, Response
 
 CONNECTIONS = 16

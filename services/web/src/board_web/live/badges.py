@@ -14,9 +14,8 @@ from django.contrib.auth import get_user
 from django.contrib.sessions.backends.db import SessionStore
 from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
+from servicekit.rest.serving.asgi import Scope
 from servicekit.runtime.valkey_async import client_for
-
-from board_web.asgi_helpers import Scope
 
 # The benchmarks import this module without Django's settings, which models need.
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ from board_rules.reading.lease import lease
 from board_rules.reading.policy import EVERYBODY, audience_of
 from cachetools import TTLCache
 from servicekit.rest.problems import Unavailable
+from servicekit.rest.serving.asgi import Scope
 
-from board_web.asgi_helpers import Scope
 from board_web.live.badges import NotKnown, user_of
 from board_web.live.feed import DATA, encode
 

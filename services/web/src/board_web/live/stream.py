@@ -10,12 +10,12 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from http import HTTPStatus
 from urllib.parse import parse_qs
 
-from board_web.asgi_helpers import Application, Receive, Scope, Send, refuse
+from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, environ_of, refuse
+
 from board_web.live.badges import NotKnown, member_of
 from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.filtering import NotAdmitted, SharedFilter, StreamFilter
 from board_web.live.pages import NoPage, Pages
-from board_web.request_threads import environ_of
 
 UPDATES_PATH, PAGE_PATH = "/live", "/live/page"
 # Added to a page's age, because it was rendered some time before the browser received it.

@@ -23,12 +23,12 @@ from django.http import HttpRequest
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from servicekit.rest.identity import TokenAuthentication
+from servicekit.rest.serving.asgi import Message, Receive, Scope, Send, environ_of, refuse
 
 from board_web import picture_sizes
-from board_web.asgi_helpers import Message, Receive, Scope, Send, refuse
 from board_web.pictures.refusals import NotTaken
 from board_web.pictures.slots import RETRY_SECONDS, FairQueue, Slots
-from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
+from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads
 from board_web.ui.errors import API, CUT
 
 # The routes that accept uploads. In them, /b/ is a board, /a/ a post and /c/ a comment.

@@ -2,9 +2,9 @@
 
 from http import HTTPStatus
 
+from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, refuse
 from servicekit.runtime import debug_mode
 
-from board_web.asgi_helpers import Application, Receive, Scope, Send, refuse
 from board_web.pages.proxy_problems import PROXY_HEADERS
 
 REFUSAL = "This board shows debug pages, so it refuses requests through a proxy or tunnel. Start it without reloading."

@@ -11,8 +11,8 @@ from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
 from servicekit.db.pooled import use_pools
 from servicekit.rest import headers, startup
+from servicekit.rest.serving.asgi import Application
 
-from board_web.asgi_helpers import Application
 from board_web.gateway.forwarding import Gateway
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages

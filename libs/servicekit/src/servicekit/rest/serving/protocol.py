@@ -10,9 +10,10 @@ parser, httptools, takes all that follows such a head for the new protocol, so u
 import asyncio
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
 from servicekit.rest.problems import RETRY_AFTER_SECONDS
 from servicekit.telemetry.middleware import count_request
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 HEAD_SECONDS = 10.0
 HEAD_BYTES_MAX = 64 * 1024

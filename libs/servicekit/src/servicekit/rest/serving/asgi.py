@@ -1,8 +1,10 @@
-"""ASGI type aliases, the start of a response and a plain error, for the ASGI applications that run in front of Django."""
+"""For the ASGI applications in front of Django: type aliases, the start of a response, a plain error and the WSGI environment."""
 
+import io
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import Any
+from urllib.parse import unquote_to_bytes
 
 Scope = dict[str, Any]
 Message = Mapping[str, Any]
@@ -31,3 +33,30 @@ async def refuse(send: Send, status: int, text: str, content_type: str = "text/p
     body = f"{text}\n".encode()
     await send(response_start(status, [("connection", "close"), ("content-type", content_type)], len(body)))
     await send({"type": "http.response.body", "body": body})
+
+
+def environ_of(scope: Scope, body: bytes) -> dict[str, Any]:
+    """Build the WSGI environment (PEP 3333) of an ASGI request. Its strings are bytes decoded as Latin-1."""
+    (host, port), client = scope["server"], scope["client"]
+    environ = {
+        "REQUEST_METHOD": scope["method"],
+        "SCRIPT_NAME": "",
+        "PATH_INFO": unquote_to_bytes(scope["raw_path"]).decode("latin-1"),
+        "QUERY_STRING": scope["query_string"].decode("latin-1"),
+        "SERVER_NAME": host,
+        "SERVER_PORT": str(port),
+        "SERVER_PROTOCOL": f"HTTP/{scope['http_version']}",
+        "REMOTE_ADDR": client[0] if client else "",
+        "wsgi.url_scheme": scope["scheme"],
+        "wsgi.input": io.BytesIO(body),
+    }
+    for raw_name, raw_value in scope["headers"]:
+        name, value = raw_name.decode("latin-1"), raw_value.rstrip(b" \t").decode("latin-1")
+        # A header with an underscore could be used to spoof one with a hyphen.
+        if "_" in name:
+            continue
+        key = name.upper().replace("-", "_")
+        key = key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
+        separator = "; " if key == "HTTP_COOKIE" else ","
+        environ[key] = f"{environ[key]}{separator}{value}" if key in environ else value
+    return environ | {"CONTENT_LENGTH": str(len(body))}  # A chunked request has no Content-Length of its own.

@@ -3,8 +3,8 @@
 import threading
 
 import pytest
-from board_web import elastic_threads
-from board_web.elastic_threads import ElasticThreads
+from servicekit.runtime import elastic_threads
+from servicekit.runtime.elastic_threads import ElasticThreads
 from waiting import wait_until
 
 TIMEOUT_SECONDS = 30
