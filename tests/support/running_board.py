@@ -220,12 +220,12 @@ class EmbeddedBoard(RunningBoard):
         """Pause these processes (SIGSTOP) during the block. They keep their ports and answer nothing."""
         pids = [self.pid(name) for name in names]
         for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+            os.killpg(pid, signal.SIGSTOP)  # A server may have several processes.
         try:
             yield
         finally:
             for pid in pids:
-                os.kill(pid, signal.SIGCONT)
+                os.killpg(pid, signal.SIGCONT)
 
     @contextmanager
     def origins_stopped(self) -> Iterator[None]:

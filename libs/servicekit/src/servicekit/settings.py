@@ -48,6 +48,7 @@ TIME_ZONE = "UTC"
 APPEND_SLASH = False
 # How long an HTTP server goes on serving its open keep-alive connections after SIGTERM.
 DRAIN_SECONDS = environment.whole_number("BOARD_DRAIN_SECONDS", 0, smallest=0, largest=300)
+SERVER_PROCESSES = 1  # A server has this many processes if there are as many cores. BOARD_SERVER_PROCESSES overrides it.
 SERVER_HOOKS: list[str] = []  # The dotted names of functions that a server calls once, before its first request.
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX

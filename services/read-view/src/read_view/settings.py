@@ -18,3 +18,4 @@ COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.
 SKIPS_REDUNDANT_EVENTS = True
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
 SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at server start: keeps the cached read permissions current.
+SERVER_PROCESSES = 2  # Most requests are reads, and one Python process can use only one core.

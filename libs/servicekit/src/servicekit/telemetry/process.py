@@ -8,14 +8,15 @@ import logging
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
+from multiprocessing.connection import Connection
 
 from django.db import connections
 
 from servicekit.runtime import environment, hooks
 from servicekit.runtime.health import Problems
 from servicekit.runtime.project import service_name
-from servicekit.telemetry import metrics, tracing
+from servicekit.telemetry import children, metrics, tracing
 from servicekit.telemetry.metrics import Sample, Source
 
 log = logging.getLogger(__name__)
@@ -40,6 +41,18 @@ def observed(process: str, address: str | None = None, **sources: Source) -> Ite
     finally:
         if is_outermost and tracing.tracer is not None:
             tracing.tracer.close()
+
+
+def observed_child(process: str, pipe: Connection) -> AbstractContextManager[None]:
+    """Like `observed`, in a forked process whose parent fetches its metrics through the pipe."""
+    if os.environ.get("BOARD_METRICS", "").strip() not in ("", "off"):
+        with suppress(ImportError):  # The parent logs that.
+            from servicekit.telemetry.registry import Registry  # noqa: PLC0415 - the library is optional
+
+            # The apps' sources describe the whole service, so only the parent reads them.
+            metrics.recorder = registry = Registry({"service": _service(), "process": process}, {"pools": _pools})
+            children.answer_parent(pipe, registry.collect)
+    return observed(process, "off")
 
 
 def readiness(problems: Callable[[], Problems]) -> Source:

@@ -1,4 +1,4 @@
-"""Defines all metrics, and serves them on a port of their own. No other module imports Prometheus's library."""
+"""Defines all metrics, and serves them on a port of their own. No other module loads Prometheus's library."""
 
 import logging
 import os
@@ -11,6 +11,7 @@ from socketserver import TCPServer
 from django.db import connections
 from prometheus_client import CollectorRegistry, Counter, Histogram, Metric, MetricsHandler, ProcessCollector
 
+from servicekit.telemetry import children
 from servicekit.telemetry.metrics import Sample, Source
 
 log = logging.getLogger(__name__)
@@ -70,10 +71,12 @@ class Registry(CollectorRegistry):
         }
         for sample in self._read_sources():
             sampled[sample.name].add_sample(*sample)
+        of_children = [metric for child in children.known for metric in child.collect()]
         for metric in (*super().collect(), *sampled.values()):
             # The time of creation would be another series for each counter, and nothing uses it.
             samples = [sample for sample in metric.samples if not sample.name.endswith("_created")]
             metric.samples = [sample._replace(labels=self._labels | sample.labels) for sample in samples]
+            children.add_to(metric, of_children)
             yield metric
 
     def _read_sources(self) -> list[Sample]:
