@@ -65,6 +65,7 @@ services:
       BOARD_ZONE: ${BOARD_ZONE:-}
       LOG_LEVEL: ${LOG_LEVEL:-INFO}
       BOARD_DB_POOL_SIZE: ${BOARD_DB_POOL_SIZE:-}
+      BOARD_SERVER_PROCESSES: ${BOARD_SERVER_PROCESSES:-}
       BOARD_DRAIN_SECONDS: ${BOARD_DRAIN_SECONDS:-2}
       # This port is not published, so only containers on the project's network reach it.
       BOARD_METRICS: ${BOARD_METRICS-:9100}
