@@ -31,7 +31,7 @@ from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 from bench.board import pages_post
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, process_trees
 
 VIEWS = 10
 CASES = {
@@ -87,7 +87,7 @@ def without_each_cache(board, article_id, member, rounds):
     # A post is hot from its first view on, and its entry lasts for VIEWS views: as at that many views a second, on any machine.
     hot_posts.HOT_VIEWS, hot_posts.TTL_SECONDS = 1, 600
     patches, edits = switches(), itertools.count()
-    pids = [board.pid(name) for name in ("article", "comment", "read-view")]
+    pids = process_trees(map(board.pid, ("article", "comment", "read-view")))
     first = board.made("comment", "GET", "comments", article_id=article_id)["items"][0]["id"]
     clients = {name: Client(headers={"Host": "127.0.0.1", "Accept-Encoding": "gzip"}) for name in ("guest", "member")}
     clients["member"].cookies.load(member.cookies.get_dict())

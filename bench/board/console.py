@@ -32,7 +32,7 @@ from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
 
 from bench.harness.requirements import NotRun
-from bench.harness.usage import cpu_seconds, resident_mb
+from bench.harness.usage import cpu_seconds, process_trees, resident_mb
 from bench.report import board_table
 from bench.report.table import Figures
 
@@ -112,7 +112,7 @@ def stop_sampler(board: EmbeddedBoard) -> None:
 
 
 def pids_of(board: EmbeddedBoard) -> list[int]:
-    return [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
+    return [board.supervisor_pid(), *process_trees(process["pid"] for process in board.processes().values())]
 
 
 def cpu_percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, settle_seconds: int = SETTLE_SECONDS) -> float:

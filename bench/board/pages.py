@@ -29,7 +29,7 @@ from running_board import EmbeddedBoard, embedded_board
 
 from bench.board import small_server, upkeep
 from bench.board.live_likes import likes_seen
-from bench.harness.usage import cpu_seconds, proportional_mb
+from bench.harness.usage import cpu_seconds, process_tree, proportional_mb
 from bench.report import board_table
 from bench.report.table import FAILED, OURS, Figures, Outcome, Outcomes
 
@@ -101,11 +101,11 @@ class Reader:
 
     def cpu_ms(self, service: str, path: str, count: int) -> float:
         """Return the mean CPU time of the service's web process for one request."""
-        pid = self._board.pid(service)
-        before = cpu_seconds([pid])
+        pids = process_tree(self._board.pid(service))
+        before = cpu_seconds(pids)
         for _ in range(count):
             self.get(service, path)
-        return (cpu_seconds([pid]) - before) / count * 1000
+        return (cpu_seconds(pids) - before) / count * 1000
 
 
 def costs(board: EmbeddedBoard, rounds: int) -> list[Figures]:
@@ -151,11 +151,11 @@ def sent_again(board: EmbeddedBoard) -> Figures:
 
 def memory(board: EmbeddedBoard) -> Figures:
     """Measure the memory of every process of the board."""
-    pids = {name: process["pid"] for name, process in board.processes().items()} | {"supervisor": board.supervisor_pid()}
-    found = {name: proportional_mb(pid) for name, pid in pids.items()}
+    pids = {name: process_tree(board.pid(name)) for name in board.processes()} | {"supervisor": [board.supervisor_pid()]}
+    found = {name: sum(map(proportional_mb, tree)) for name, tree in pids.items()}
     return {
         **{f"memory of {name}, MB": size for name, size in found.items()},
-        "memory of the largest web process, MB": max(found[name] for name in SERVICES),
+        "memory of the largest web process, MB": max(proportional_mb(pid) for name in SERVICES for pid in pids[name]),
     }
 
 

@@ -24,7 +24,7 @@ from running_board import EmbeddedBoard
 
 from bench.board import pages_post
 from bench.board.pages_post import COMMENTS, LONE_PAUSE_SECONDS, TEXT, TIMEOUT_SECONDS, WRITERS
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, process_trees
 from bench.report.table import Figures
 
 HERE = Path(__file__).parent
@@ -58,7 +58,7 @@ class Side:
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     pages_post.member_session(board)  # The first who signs up may become staff.
     article_id, found = pages_post.create_discussed_post(board), []
-    pids = [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
+    pids = [board.supervisor_pid(), *process_trees(process["pid"] for process in board.processes().values())]
     ours = Side(pids, pages_post.member_session(board), f"{board.urls['web']}/a/{article_id}")
     article = board.made("article", "GET", f"articles/{article_id}")
     comments = board.made("comment", "GET", "comments", article_id=article_id, page_size=COMMENTS)["items"]

@@ -11,7 +11,7 @@ import time
 import requests
 from running_board import EmbeddedBoard
 
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, process_trees
 from bench.report.table import Figures
 
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50
@@ -28,7 +28,7 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     web = board.urls["web"]
     address, found = f"{web}/a/{create_discussed_post(board)}", []
     readers = {"a guest": guest_session(), "a member": member_session(board)}
-    pids = [process["pid"] for process in board.processes().values()]
+    pids = process_trees(process["pid"] for process in board.processes().values())
     wait_until_idle(pids)
     for _ in range(rounds + 1):
         figures: Figures = {}

@@ -11,6 +11,7 @@ from running_board import EmbeddedBoard
 
 from bench.board import pages_post
 from bench.board.pages_post import LONE_PAUSE_SECONDS, LONE_REQUESTS, REQUESTS
+from bench.harness.usage import process_trees
 from bench.report.table import Figures
 
 HOME, LIST, HOT_POST, POST = PAGES = ("front page", "list", "post page in a crowd", "post page alone")
@@ -23,7 +24,7 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     pages_post.member_session(board)  # The first who signs up may become staff.
     member, post = pages_post.member_session(board), f"/a/{pages_post.create_discussed_post(board)}"
     staff = {"Authorization": f"Bearer {board.staff_token()}"}
-    pids = [process["pid"] for process in board.processes().values()]
+    pids = process_trees(process["pid"] for process in board.processes().values())
     back_to_back, alone = (2 * REQUESTS, 0.0), (LONE_REQUESTS, LONE_PAUSE_SECONDS)
     cases = {POST: (post, alone), HOT_POST: (post, back_to_back), HOME: ("/", back_to_back), LIST: ("/b/free", back_to_back)}
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from running_board import EmbeddedBoard
 
 from bench.board.pages_post import TIMEOUT_SECONDS, guest_session, member_session
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, process_tree
 from bench.report import document
 
 EARLIER = "6741810c"
@@ -86,7 +86,7 @@ class Board(EmbeddedBoard):
         """Return the CPU time so far, by process."""
         used = Counter({"supervisor": cpu_seconds([self.supervisor_pid()]) * 1000})
         for name, process in self.processes().items():
-            used["brokers" if name in self.broker_names() else name] += cpu_seconds([process["pid"]]) * 1000
+            used["brokers" if name in self.broker_names() else name] += cpu_seconds(process_tree(process["pid"])) * 1000
         return used
 
 

@@ -27,7 +27,7 @@ from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import cluster
 from running_board import EmbeddedBoard, embedded_board
 
-from bench.harness.usage import cpu_seconds
+from bench.harness.usage import cpu_seconds, process_trees
 from bench.report.table import Figures
 
 TITLE = "Upkeep"
@@ -124,7 +124,7 @@ def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
         erased = board.ask("article", "POST", "articles", {"board_id": "1", "title": "지울 글", "content": ""}, headers=headers)
         board.ask("article", "DELETE", f"articles/{erased.json()['id']}", headers=headers).raise_for_status()
     # A restore does not use the running board.
-    pids = [] if command == "restore" else [board.pid(name) for name in board.processes()]
+    pids = [] if command == "restore" else process_trees(map(board.pid, board.processes()))
     figures: Figures = {}
     cpu_before, began = cpu_seconds(pids), time.monotonic()
     with writing(board, headers, figures) if command in WITH_CONCURRENT_WRITES else nullcontext():

@@ -2,6 +2,7 @@
 
 import os
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 
@@ -27,3 +28,8 @@ def process_tree(pid: int) -> list[int]:
     """Return the ids of a process and of all its descendants."""
     children = [int(word) for path in Path(f"/proc/{pid}/task").glob("*/children") for word in path.read_text().split()]
     return [pid, *(descendant for child in children for descendant in process_tree(child))]
+
+
+def process_trees(pids: Iterable[int]) -> list[int]:
+    """Return the ids with those of all descendants, because a service's server may have several processes."""
+    return [member for pid in pids for member in process_tree(pid)]
