@@ -7,11 +7,13 @@ to answer until the article service confirms the policy.
 
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from board_rules.reading.lease import RETRY_SECONDS
 from peers.valkey import replicate, sentinel, valkey
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
@@ -20,6 +22,7 @@ pytestmark = pytest.mark.timeout(600)
 # `up` always gives the services a Valkey of its own, so the test runs the commands with another URL in its place.
 WITH_EXTERNAL_VALKEY = """
 import sys
+import time
 from board_cli.__main__ import main
 from board_cli.deployment.layout import Layout
 
@@ -105,6 +108,7 @@ def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failove
                 assert board.ask("popular", "GET", "popular").status_code == 503
 
             wait_until(lambda: listed(board) == {"kept", "lost"}, "the projection to read the lost events again")
+            time.sleep(RETRY_SECONDS)  # Another of read-view's processes may still pause after its last failed renewal.
             board.post("after")
             wait_until(lambda: listed(board, staff) == {"kept", "moved", "lost", "after"}, "a new post")
             assert board.ask("read-view", "GET", f"articles/{moved}").status_code == 404
