@@ -11,7 +11,7 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
-import orjson
+import msgspec
 from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
@@ -204,7 +204,7 @@ def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResp
 
     DRF's renderer and Django's ConditionalGetMiddleware would do the same, but cost as much as reading the projection.
     """
-    content = orjson.dumps(result.body)
+    content = msgspec.json.encode(result.body)
     tag = f'"{hashlib.md5(content, usedforsecurity=False).hexdigest()}"'
     if tag in request.META.get("HTTP_IF_NONE_MATCH", ""):
         response: HttpResponse = HttpResponseNotModified()
