@@ -22,7 +22,6 @@ pytestmark = pytest.mark.timeout(600)
 # `up` always gives the services a Valkey of its own, so the test runs the commands with another URL in its place.
 WITH_EXTERNAL_VALKEY = """
 import sys
-import time
 from board_cli.__main__ import main
 from board_cli.deployment.layout import Layout
 
