@@ -6,6 +6,8 @@ and exits.
 
 import re
 import socket
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from pathlib import Path
 from unittest.mock import ANY
 
@@ -57,6 +59,27 @@ def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
         answer = requests.post(f"{web.url}/v1/things", timeout=30)
     assert (answer.status_code, answer.headers["Retry-After"], answer.json()["code"]) == (503, "1", "unavailable")
     assert answer.headers["Connection"] == "close"
+
+
+def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_request(tmp_path: Path) -> None:
+    limits = "from servicekit.rest import server\nserver.WEB_CONNECTIONS_MAX, server.STOP_TIMEOUT_SECONDS = 5, 1\n"
+    (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE.replace("urlpatterns =", f"{limits}urlpatterns ="))
+
+    def status_on(connection: HTTPConnection) -> int:
+        connection.request("GET", "/status/200")
+        with connection.getresponse() as response:
+            response.read()
+            return response.status
+
+    with ExitStack() as stack:
+        with ServiceProcess(manage, "web", tmp_path / "log", SAMPLE_PATH=str(MANAGE.parents[1])) as web:
+            clients = [stack.enter_context(closing(HTTPConnection("127.0.0.1", web.port, timeout=30))) for _ in range(6)]
+            assert [status_on(client) for client in clients][-1] == 503
+            assert status_on(clients[0]) == 200
+            unfinished = clients[0].sock
+            unfinished.sendall(b"POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
+            assert b" 100 " in unfinished.recv(1000)
+        assert unfinished.recv(1000) == b""
 
 
 def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:

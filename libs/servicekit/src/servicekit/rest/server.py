@@ -1,5 +1,6 @@
 """Serves a service's Django application with uvicorn, with bounds, load shedding and a graceful shutdown (ADR 0180)."""
 
+import asyncio
 import gc
 import logging
 import os
@@ -47,6 +48,12 @@ class _Protocol(BoundedHeadProtocol):
         super().__init__(*args, **options)
         self._expires_at = time.monotonic() + KEEP_ALIVE_SECONDS
 
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        # At its limit, uvicorn would also refuse the requests on earlier connections, such as the gateway's.
+        if len(self.connections) <= WEB_CONNECTIONS_MAX:
+            self.limit_concurrency = None
+
     def on_headers_complete(self) -> None:
         super().on_headers_complete()
         if time.monotonic() > self._expires_at and not self.parser.should_upgrade():
@@ -61,6 +68,12 @@ class _Server(DrainingServer):
     async def drain(self) -> None:
         self._on_stop()
         await super().drain()
+        asyncio.get_running_loop().call_later(STOP_TIMEOUT_SECONDS, self._abort_connections)
+
+    def _abort_connections(self) -> None:
+        """A client repeats an idempotent request whose connection breaks, but not one that gets uvicorn's 500."""
+        for connection in list(self.server_state.connections):
+            connection.transport.abort()
 
 
 def serve_web(host: str, port: int) -> None:

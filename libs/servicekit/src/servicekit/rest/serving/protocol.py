@@ -35,7 +35,8 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         self._begin_head()
 
     def data_received(self, data: bytes) -> None:
-        self._unset_keepalive_if_required()
+        if not data.isspace():  # An empty line between two requests begins no head, so the idle timeout must go on.
+            self._unset_keepalive_if_required()
         self._head_bytes += len(data)  # If a new head begins in this data, its count starts with the next.
         try:
             self._parse(data)
