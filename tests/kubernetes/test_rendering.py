@@ -153,6 +153,7 @@ def test_the_network_policy_opens_only_http_to_others() -> None:
         ("services.web.autoscaling.maxReplicas=40", "407 connections: raise postgresql.maxConnections"),
         ("env.BOARD_DB_POOL_SIZE=100", "2215 connections"),
         ("services.web.env.BOARD_DB_POOL_SIZE=100", "679 connections"),
+        ("env.BOARD_SERVER_PROCESSES=article=32", "351 connections"),
         ("env.BOARD_DB_POOL_SIZE=many", "must be a whole number from 1 to 100"),
         ("env.VALKEY_URL=redis://other", "sets VALKEY_URL itself.*use valkey.external.existingSecret"),
         ("services.search.env.DATABASE_URL=postgresql://other", "sets DATABASE_URL itself.*use postgresql.external"),
