@@ -34,6 +34,8 @@ def test_uv_gets_pips_settings_and_not_its_own(monkeypatch: pytest.MonkeyPatch) 
     assert translated == ["http://127.0.0.1/simple", "http://127.0.0.2", "/ca.pem", "/a,/b"]
     assert "UV_DEFAULT_INDEX" not in environment
     assert install.uv_environment({})["SSL_CERT_FILE"] == "/bundle.pem"
+    monkeypatch.delenv("UV_CACHE_DIR", raising=False)
+    assert install.uv_environment({"cache-dir": "/kept"})["UV_CACHE_DIR"] == "/kept/uv"
 
 
 @pytest.mark.parametrize(
