@@ -73,11 +73,18 @@ PAGES = [
     Line(f"CPU time of {view} (ms)", LOWER, "Pages", [POST_PAGE.format(case)], POST_PAGE.format("in django-machina"))
     for view, case in (("the first view", "at the first view"), ("a later view", "alone"))
 ]
+REST_API = [
+    Line(f"{label} (per s)", HIGHER, "The REST API", [f"{name}, per s"], f"{name} in plain Django, per s")
+    for label, name in (("Reading a post", "a post"), ("Listing 20", "a list of 20"), ("Writing a post", "writing a post"))
+]
 WHOLE_BOARD = [
     *_lines(
         "Pages",
         ("Memory of all processes after use (MB)", LOWER, "memory of the whole board after use, MB"),
         ("CPU time while nobody uses it (% of a core)", LOWER, "CPU of the idle board, % of a core"),
+    ),
+    *_lines(
+        "The REST API", ("Time until a new post is listed (ms)", LOWER, "from a post's 201 until read-view lists it, median, ms")
     ),
     *_lines(
         "A small server",
@@ -89,6 +96,7 @@ SECTIONS: dict[str, tuple[str | None, list[Line]]] = {
     "Three brokers": (THEIRS, THREE_BROKERS),
     "One broker": (THEIRS, ONE_BROKER),
     "Celery": ("Valkey", CELERY),
+    "The REST API": ("plain Django", REST_API),
     "A post's page": ("django-machina", PAGES),
     "The whole board": (None, WHOLE_BOARD),
 }
