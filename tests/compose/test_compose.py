@@ -193,6 +193,9 @@ def test_the_consoles_buttons_make_a_group_lag_and_catch_up(project: Project, bo
     press(start="traffic:")
     wait_until(lambda: consumers() == 0 and total_lag(search()), "lag without a consumer", 120)
     wait_until(lambda: 'data-status="no_members"' in board.page("/console"), "the stopped group in the diagram", 120)
+    found = board.page("/console/topics/article-topic/search?type=article.created")
+    record_path = re.findall(r'href="(/console/topics/article-topic/\d+/\d+)"', found)[0]
+    assert "article.created" in board.page(record_path)
     assert "Chart.js" in board.page("/console/chart.js")
     assert json.loads(board.page("/console/history?group=search"))["points"]
     assert json.loads(project.board("groups", "search", "--json"))["items"][0]["progress"]["status"] == "no_members"
