@@ -26,7 +26,7 @@ def config(board):
     yield config
     admin.delete_consumer_groups([GROUP])[GROUP].result(60)
     admin.delete_topics([TOPIC])[TOPIC].result(60)
-    wait_until(lambda: GROUP not in board.page("/console"), "a diagram without the group")
+    wait_until(lambda: f'data-key="group {GROUP}"' not in board.page("/console"), "a diagram without the group")
 
 
 def produce(config, count):
@@ -36,7 +36,8 @@ def produce(config, count):
     assert producer.flush(60) == 0
 
 
-def test_own_group_appears_and_its_lag_is_drawn_and_explained(visitor, config):
+def test_own_group_appears_and_its_lag_is_drawn_and_explained(config, visitor):
+    """The fixtures end in reverse order, so the page is closed before its group is deleted."""
     page = visitor(language="en").open("/console")
     log = page.locator(f'.flow [data-key="{TOPIC}"] .flow-log')
     expect(log).to_contain_text("−1")
