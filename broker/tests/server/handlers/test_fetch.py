@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 from tinykraft.log.cleaning import SEGMENTS_AT_ONCE
+from tinykraft.metadata.records import encode_record
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState
+from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.records import iter_records
 
@@ -226,6 +228,17 @@ def test_fetch_returns_no_records_after_max_wait(node: Node) -> None:
     node.pass_time(1)
     assert values(parts(asked.answers[0])["t", 0]) == []
     assert waiters(node) == 0
+
+
+@pytest.mark.parametrize(("epoch", "leader", "ends"), [(-1, 1, False), (0, 1, True), (-1, -1, True)])
+def test_new_leader_epoch_ends_only_the_waits_that_it_outdates(node: Node, epoch: int, leader: int, ends: bool) -> None:
+    node.topic("t")
+    asked = node.send(request(wanted("t", 0, epoch=epoch), max_wait_ms=10_000), BY_NAME)
+    change = PartitionChangeRecord(partition_id=0, topic_id=node.topic_id("t"), leader=leader)
+    node.services.metadata.handle_commit([encode_record(change)], node.services.metadata.image.offset)
+    node.pass_time(100)
+    assert node.partition("t").leader_epoch == 1
+    assert (len(asked.answers), waiters(node)) == ((1, 0) if ends else (0, 1))
 
 
 def test_min_bytes_counts_across_all_partitions(node: Node) -> None:

@@ -140,13 +140,18 @@ class ConsumerReader:
     def _wake(self) -> None:
         partitions = self._replicas.partitions
         for partition, (epoch, _) in self._seen.items():
-            if partition.leader_epoch != epoch or partitions.get((partition.topic, partition.index)) is not partition:
+            is_outdated = partition.leader_epoch != epoch and (not partition.is_leader or self._names_an_epoch())
+            if is_outdated or partitions.get((partition.topic, partition.index)) is not partition:
                 self._complete()  # The partition was deleted, or its leader or epoch has changed, since the wait began.
                 return
         if self._lacking > 1 and self._grown() < self._lacking:
             self._register()
         else:
             self._try_complete()
+
+    def _names_an_epoch(self) -> bool:
+        """Without a leader epoch, a fetch stays valid for as long as this broker leads."""
+        return any(wanted.current_leader_epoch >= 0 for wanted in self._asked.partitions.values())
 
     def _grown(self) -> int:
         """Bytes appended since the last read, so that a fetch with a large min_bytes does not read after each append."""
