@@ -31,6 +31,7 @@ def test_sampler_polls_the_cluster_when_a_page_is_open(
     server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.VALKEY_URL = server.url
+    settings.MODE = "club"  # A learner's board also polls for the history of offsets.
     monkeypatch.setattr(sampler, "UNSEEN_SECONDS", 1e9)
     monkeypatch.setattr(snapshot_store, "sleep", lambda client, seconds, brokers: False)
 
