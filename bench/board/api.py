@@ -1,6 +1,6 @@
 """`./board bench api`: requests a second at the board's address, beside a plain Django REST framework project.
 
-The two take turns, so that other load on the machine slows both alike.
+That project runs with default settings, and tuned. The three take turns, so that other load on the machine slows all alike.
 """
 
 import argparse
@@ -58,28 +58,37 @@ def measure(options: argparse.Namespace) -> list[Figures]:
     with (
         tempfile.TemporaryDirectory(prefix="board-bench-") as directory,
         embedded_board(Path(directory) / "board") as board,
-        _plain_site(directory) as plain,
+        _plain_site(is_tuned=False) as plain,
+        _plain_site(is_tuned=True) as tuned,
     ):
+        peers = {"plain Django": plain, "tuned Django": tuned}
         for _ in range(2 * PAGE_SIZE):
             post = board.made("article", "POST", "articles", POST)
-            plain_post = urllib3.request("POST", plain, json=POST, timeout=ANSWER_TIMEOUT_SECONDS).json()
+            peer_posts = {peer: _create_post(url) for peer, url in peers.items()}
         _wait_for_groups(board)
         ours = f"{board.urls['web']}/read-view/v1/articles"
         rounds, seconds = range(options.rounds), options.seconds
         return [
-            *(_reads("a post", f"{ours}/{post['id']}", f"{plain}/{plain_post['id']}", seconds) for _ in rounds),
-            *(_reads("a list of 20", f"{ours}?page_size={PAGE_SIZE}", plain, seconds) for _ in rounds),
+            *(_reads("a post", f"{ours}/{post['id']}", peer_posts, seconds) for _ in rounds),
+            *(_reads("a list of 20", f"{ours}?page_size={PAGE_SIZE}", peers, seconds) for _ in rounds),
             *({DELAY: _delay_ms(board, f"{ours}?page_size=1", seconds)} for _ in rounds),
-            *(_writes(board, plain, seconds) for _ in rounds),
+            *(_writes(board, peers, seconds) for _ in rounds),
         ]
 
 
+def _create_post(url: str) -> str:
+    """Create a post in the plain project, and return its URL."""
+    post = urllib3.request("POST", url, json=POST, timeout=ANSWER_TIMEOUT_SECONDS).json()
+    return f"{url}/{post['id']}"
+
+
 @contextmanager
-def _plain_site(directory: str) -> Iterator[str]:
+def _plain_site(*, is_tuned: bool) -> Iterator[str]:
     """Serve the plain project with Gunicorn, and yield the URL of its posts."""
-    subprocess.run([sys.executable, "-P", HERE / "plain_site.py"], cwd=directory, check=True)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
+    with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, socket.create_server(("127.0.0.1", 0)) as listener:
+        subprocess.run([sys.executable, "-P", HERE / "plain_site.py"], cwd=directory, check=True)
         command = [sys.executable, "-m", "gunicorn", "--workers=2", "--threads=4", "--no-control-socket", "--log-level=warning"]
+        command += [f"--env=PLAIN_SITE_TUNED={is_tuned:d}"]
         command += [f"--bind=fd://{listener.fileno()}", f"--pythonpath={HERE.parents[1]}", "bench.board.plain_site"]
         with subprocess.Popen(command, cwd=directory, pass_fds=[listener.fileno()]) as server:
             try:
@@ -88,18 +97,18 @@ def _plain_site(directory: str) -> Iterator[str]:
                 server.terminate()
 
 
-def _reads(name: str, our_url: str, plain_url: str, seconds: int) -> Figures:
-    return _compared(name, _rate(our_url, seconds), _rate(plain_url, seconds))
+def _reads(name: str, our_url: str, peer_urls: dict[str, str], seconds: int) -> Figures:
+    return _compared(name, _rate(our_url, seconds), {peer: _rate(url, seconds) for peer, url in peer_urls.items()})
 
 
-def _writes(board: RunningBoard, plain_url: str, seconds: int) -> Figures:
+def _writes(board: RunningBoard, peer_urls: dict[str, str], seconds: int) -> Figures:
     """The board's time ends when every consumer group has committed the last post."""
     _, token = board.person(AUTHOR)
     started = time.monotonic()
     count = saturate(f"{board.urls['web']}/v1/articles", WRITING_FACTOR * seconds, POST, token)
     _wait_for_groups(board)
     our_rate = count / (time.monotonic() - started)
-    return _compared("writing a post", our_rate, _rate(plain_url, seconds, POST))
+    return _compared("writing a post", our_rate, {peer: _rate(url, seconds, POST) for peer, url in peer_urls.items()})
 
 
 def _delay_ms(board: RunningBoard, list_url: str, seconds: int) -> float:
@@ -122,8 +131,12 @@ def _rate(url: str, seconds: int, body: object = None) -> float:
     return saturate(url, seconds, body) / (time.monotonic() - started)
 
 
-def _compared(name: str, ours: float, plain: float) -> Figures:
-    return {f"{name}, ratio to plain Django": ours / plain, f"{name}, per s": ours, f"{name} in plain Django, per s": plain}
+def _compared(name: str, ours: float, peer_rates: dict[str, float]) -> Figures:
+    figures = {f"{name}, per s": ours}
+    for peer, rate in peer_rates.items():
+        figures[f"{name}, ratio to {peer}"] = ours / rate
+        figures[f"{name} in {peer}, per s"] = rate
+    return figures
 
 
 def _wait_for_groups(board: RunningBoard) -> None:
