@@ -101,7 +101,9 @@ def _failure(error: Any) -> Failed:
     if error.name() == "UNKNOWN_MEMBER_ID":  # A coordinator takes offsets from an outsider only while the group is empty.
         return Failed(_("Kafka resets only a group without members. Stop its consumers first."))
     if error.name().endswith("AUTHORIZATION_FAILED"):
-        return Failed(_("The ACLs do not allow the pages to do this. Run the command below with an administrator’s login."))
+        return Failed(
+            _("The ACLs forbid this. Run the command below with --command-config and an administrator’s client.properties.")
+        )
     if error.name() == "INVALID_RECORD":
         return Failed(_("The broker has refused the record. A compacted topic needs a key."))
     return Failed(_("Kafka has not confirmed this: %(reason)s") % {"reason": error.str()})
