@@ -53,11 +53,13 @@ class _Steps:
             return path
         return exports.unpack(path, slug, Path(tempfile.mkdtemp(dir=self.work)), self.progress)
 
-    def convert(self, files: list[Path], *, is_dry_run: bool) -> dict[str, int]:
+    def convert(self, files: list[Path], *, is_dry_run: bool, charset: str | None) -> dict[str, int]:
         """Write the records and the report into the work directory, and return the totals."""
         for name in ("article", "comment"):
             self._manage(name, f"repair_{name}s", f"--list={self.work}/{name}-listing")
         options = ["--dry-run"] if is_dry_run else []
+        if charset is not None:
+            options.append(f"--charset={charset}")
         return self._manage("web", "import_archive", *options, str(self.work), self.board_id, *map(str, files))
 
     def apply(self) -> int:
@@ -95,7 +97,7 @@ def run(arguments: argparse.Namespace) -> int:
             steps = _Steps(layout, work, _board_id(board, arguments.board), progress)
             source = getattr(arguments, "source", None) or arguments.board
             files = [steps.unpack(path, source) for path in _archives(arguments.files, work)]
-            totals = steps.convert(files, is_dry_run=is_dry_run)
+            totals = steps.convert(files, is_dry_run=is_dry_run, charset=getattr(arguments, "charset", None))
             with (work / "problems").open(encoding="utf-8") as problems:
                 for problem in problems:
                     terminal.say(problem.rstrip())

@@ -30,7 +30,7 @@ class Board:
         self.titles = {}
 
     def convert(self, archive, *options):
-        (self.work / "archive").write_text(archive, "utf-8")
+        (self.work / "archive").write_text(archive, "utf-8", "surrogateescape")
         (self.work / "article-listing").write_text("".join(f"{json.dumps(asdict(text))}\n" for text in self.texts.values()))
         (self.work / "comment-listing").touch()
         output = io.StringIO()
@@ -46,8 +46,8 @@ class Board:
             self.texts[text_id] = StoredText(text_id, int(record["writer_id"]), record["content"], above_id, board_id=1)
             self.titles[text_id] = record.get("title")
 
-    def run(self, archive):
-        totals = self.convert(archive)
+    def run(self, archive, *options):
+        totals = self.convert(archive, *options)
         self.add_records()
         for record in self.records("comment-repairs", "article-repairs"):
             text = self.texts.pop(int(record["id"]))
@@ -138,6 +138,56 @@ def test_names_lose_characters_that_cannot_be_stored(board, character):
     board.run(mail(1, "Hike", "map", sender=headers))
     assert board.tree() == {f"[a.pdf]({Picture.objects.get().address.path})": {}}
     assert Author.objects.get().name.isprintable()
+
+
+def in_charset(text, codec):
+    return text.encode(codec).decode("ascii", "surrogateescape")
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+def test_another_charset_repairs_an_import_in_place(board, has_id):
+    archive = in_charset(mail(1, "Schůzka", "ve čtvrtek", sender="Jiří <j@example.org>", has_id=has_id), "latin2")
+    board.run(archive, "--charset=latin1")
+    garbled = board.text("ve ètvrtek")
+    assert board.run(archive, "--charset=latin2") == {"count": 1, "checked": 1}
+    assert board.text("ve čtvrtek").id == garbled.id
+    assert Author.objects.get(pk=board.text("ve čtvrtek").writer_id).name == "Jiří"
+    assert board.run(archive) == {"count": 1, "skipped": 1}
+
+
+def test_mails_with_the_same_id_are_both_repaired_in_place(board):
+    archive = in_charset(mail(1, "Tea", "čaj") + mail(1, "Tea", "čaje"), "latin2")
+    board.run(archive, "--charset=latin1")
+    board.run(archive, "--charset=latin2")
+    assert board.tree() == {"čaj": {}, "čaje": {}}
+
+
+def test_unknown_charset_is_refused(board):
+    with pytest.raises(CommandError, match="'czech' is not a usable charset"):
+        board.run(mail(1, "Hike", "text"), "--charset=czech")
+
+
+def test_repair_does_not_garble_a_text_whose_label_was_overruled(board):
+    archive = mail(1, "Hike\nContent-Type: text/plain; charset=iso-8859-1", "Grüße")
+    board.run(archive, "--charset=utf-8")
+    Entry.objects.update(importer_version=2)
+    board.run(archive)
+    assert board.tree() == {"Grüße": {}} and "not repaired: its label" in board.report
+
+
+def test_repair_removes_the_post_that_was_split_off_a_mail(board, monkeypatch):
+    text = "start\nFrom Ann on Sat May  4 10:00:00 2019\nend"
+    with monkeypatch.context() as patch:
+        patch.setattr("board_web.importing.mail.has_headers", bool)
+        board.run_as_first_version(mail(1, "Hike", text))
+    assert board.tree() == {"start": {}, "end": {}}
+    board.run(mail(1, "Hike", text))
+    assert board.tree() == {text: {}}
+
+
+def test_hidden_picture_is_not_stored(board):
+    board.run(mail(1, "Hike\nContent-Type: text/html", 'Hello<img hidden src="data:image/gif;base64,R0lG">'))
+    assert board.tree() == {"Hello": {}} and not Picture.objects.exists()
 
 
 def test_huge_text_is_converted_in_part_and_attached_whole(board, monkeypatch):

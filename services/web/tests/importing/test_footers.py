@@ -12,6 +12,7 @@ EZMLM = "To unsubscribe, e-mail: walk-unsubscribe@example.org\nFor additional co
 STANDARD = {
     "mailman2": "________\nWalk mailing list\nwalk@example.org<mailto:walk@example.org>\nhttps://example.org/listinfo/walk",
     "pipermail": "________\nWalk mailing list\nwalk at example.org\nhttps://example.org/listinfo/walk",
+    "translated": "________\nWalk mailing list\nwalk en example.org\nhttps://example.org/listinfo/walk",
     "mailman3": "________\nWalk mailing list -- walk@example.org\nTo unsubscribe send an email to walk-leave@example.org",
     "ezmlm": f"--------\n{EZMLM}",
     "google": '-- \nYou received this message because you are subscribed to the Google Groups "Hill Walk" group.\n'

@@ -23,7 +23,7 @@ def parse(headers: str | bytes, body: bytes = b"text") -> Message:
 @pytest.mark.parametrize(
     ("text", "encoding", "named"),
     [
-        *((KOREAN, "cp949", named) for named in ("ks_c_5601-1987", "EUC-KR", "utf-8", "iso-8859-1", "unknown-8bit", "")),
+        *((KOREAN, "cp949", named) for named in ("ks_c_5601-1987", "EUC-KR", "utf-8", "unknown-8bit", "")),
         *((KOREAN, "utf-8", named) for named in ("euc-kr", "us-ascii", "iso-8859-1", "")),
         *(("Ärger über Größe, 5 €", "cp1252", named) for named in ("iso-8859-1", "utf-8", "")),
         ("Привет всем", "koi8-r", "koi8-r"),
@@ -56,7 +56,17 @@ def test_encoded_words_may_split_a_character_or_be_damaged() -> None:
         ("From: \"'Jane' via Hikers\" <hikers@googlegroups.com>\nX-Original-From: Jane <j@example.org>", "Jane", "j@example.org"),
         ("From: Jane via Hikers <l@example.org>\nCc: Bob <b@example.org>, Jane <j@example.org>", "Jane", "j@example.org"),
         ("From: Jane via Hikers <l@example.org>\nReply-To: Hikers <l@example.org>", "Jane", ""),
-        ("From: Jane via Hikers <l@example.org>\nReply-To: bob@example.org", "Jane", ""),
+        ("From: Jane via Hikers <l@example.org>\nTo: l@example.org\nReply-To: bob@example.org", "Jane", ""),
+        ("From: walk at x.org (Jo Kay via Walk)", "Jo Kay", ""),
+        *(
+            (f"From: Amici della via Appia <amici@x.org>{more}", "Amici della via Appia", "amici@x.org")
+            for more in ("", "\nTo: amici@x.org", "\nTo: walk@x.org\nList-Id: <walk.x.org>\nX-Original-Sender: amici@x.org")
+        ),
+        ("From: Amici della via Appia <appia@x.org>\nTo: walk@x.org", "Amici della via Appia", "appia@x.org"),
+        ('From: "Bar (via Roma 3)" <info@x.org>', "Bar (via Roma 3)", "info@x.org"),
+        ("From: jo @ending from ex@mple@org (Jo Kay)", "Jo Kay", ""),
+        ("From: jo @end|ng |rom ex@mp|e@org (Kay, Jo (Club))", "Kay, Jo (Club)", ""),
+        ("From: jo m@iii@g oii ex@mpie@org (jo m@iii@g oii ex@mpie@org)", "jo…", ""),
         ("From: jane--- via Hikers <l@example.org>\nReply-To: jane@example.com", "jane---", "jane@example.com"),
         ("From: Jane via Hikers <l@example.org>\nReply-To: l@example.org, Jane <j@example.com>", "Jane", "j@example.com"),
         ('From: "Doe, J via Hikers" <l@example.org>\nCc: "Doe, J" <j@example.com>, b@example.org', "Doe, J", "j@example.com"),
@@ -266,6 +276,34 @@ def shown_html(message: Message) -> str:
 def test_html_is_shown(written: str, shown: str) -> None:
     message = parse("Content-Type: text/html", written.encode())
     assert (shown_html(message), message.losses) == (shown, [])
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        *(
+            f"<div style='{css}'>Dues are <b>50</b></div><p>Dues are 30."
+            for css in ("display:none", "DISPLAY : None !important; display: block", "visibility:hidden", "opacity:0.0")
+        ),
+        "<p style='max-height:0;overflow:hidden'>50<p style='height:0'>Dues are 30.",
+        "<label hidden>50</label><template>60</template>Dues are 30.",
+        "<div style='font-size:0px'>50<p style='font: 12px serif'>Dues are 30.</div>",
+        "<div style='visibility:hidden'>50<a href=https://x.org>a</a><p style='visibility:visible'>Dues are 30.</div>",
+        "<style><!-- DIV.a .b, #c {display:none} --></style><div class=a><p class=b>50</div><p id=c>60<p class=b>Dues are 30.",
+        "<style>.a {display:block} p {display:none} @media print {.a {display:none}}</style><p>50<p class=a>Dues are 30.",
+        "<!--[if mso]><style>p {display:none}</style><![endif]--><p hidden>50<p>Dues are 30.",
+    ],
+)
+def test_hidden_words_are_left_out_and_reported(written):
+    message = parse("Content-Type: text/html", written.encode())
+    assert (message.text, message.losses, message.problems) == ("Dues are 30.", [], ["words that its HTML hides are left out"])
+
+
+@pytest.mark.parametrize("tracker", ["<table style=display:none><tr><td><img {}></table>", "<img style='height:1px' {}>"])
+def test_tracking_picture_does_not_displace_the_plain_text(tracker):
+    body = f"--A\n\nHello\n--A\nContent-Type: text/html\n\nHello{tracker.format('src=https://x.org/read')}\n--A--"
+    message = parse("Content-Type: multipart/alternative; boundary=A", body.encode())
+    assert (message.text, message.is_markdown, message.problems) == ("Hello", False, [])
 
 
 def test_pictures_keep_their_places_and_a_missing_one_is_named() -> None:

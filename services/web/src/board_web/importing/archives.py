@@ -1,6 +1,6 @@
 """Splits an mbox or JSON Lines file, which may be gzipped, into messages. docs/import.md describes the formats.
 
-The steps are generators, so only one message is in memory at a time. `mail` and `json_lines` parse the single messages.
+The steps are generators, so at most two messages are in memory at a time. `mail` and `json_lines` parse the single messages.
 """
 
 import codecs
@@ -28,6 +28,7 @@ Complain = Callable[[str], object]
 class _Format:
     begins_message: Callable[[bytes], object]  # Its result is true for the first line of a message.
     parse: Callable[[bytearray], Message]
+    is_message: Callable[[bytearray], bool] = bool  # If not, these lines continue the previous message.
 
 
 @dataclass
@@ -46,17 +47,18 @@ class _RawMessage:
         return len(self.data) > BYTES_MAX
 
 
-def read(path: Path, file: BufferedReader, complain: Complain) -> Iterator[tuple[str, Message]]:
+def read(path: Path, file: BufferedReader, complain: Complain, charset: str | None = None) -> Iterator[tuple[str, Message]]:
     """Yield each message with its place, such as "a.mbox, line 7". `complain` gets a sentence about each that is left out.
 
-    Raises CommandError for a file of another format.
+    `charset` is that of mail without a usable label. Raises CommandError for a file of another format.
     """
     lines = dropwhile(lambda line: not line.data.strip(), _lines(path, file, complain))
     first_line = next(lines, None)
     if first_line is None:
         return
-    file_format = _detect_format(path, first_line.data)
-    for raw in _split(chain([first_line], lines), file_format):
+    file_format = _detect_format(path, first_line.data, charset)
+    pieces = _split(chain([first_line], lines), file_format)
+    for raw in _rejoined(pieces, file_format):
         place = f"{path.name}, line {raw.first_line}"
         if raw.is_too_large:
             complain(f"{place}: not imported: it has more than {BYTES_MAX // 10**6} MB")
@@ -69,12 +71,14 @@ def read(path: Path, file: BufferedReader, complain: Complain) -> Iterator[tuple
         yield place, message
 
 
-def _detect_format(path: Path, first_line: bytes) -> _Format:
+def _detect_format(path: Path, first_line: bytes, charset: str | None) -> _Format:
     if first_line.lstrip().startswith(b"{"):
         directory = path.parent.resolve()
         return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory))
     if mail.SEPARATOR.match(first_line):
-        return _Format(begins_message=mail.SEPARATOR.match, parse=mail.parse)
+        return _Format(
+            begins_message=mail.SEPARATOR.match, parse=lambda raw: mail.parse(raw, charset), is_message=mail.has_headers
+        )
     raise CommandError(f"{path} is neither an mbox nor JSON Lines; if it is a ZIP file, unpack it first")
 
 
@@ -91,6 +95,18 @@ def _split(lines: Iterable[_Line], file_format: _Format) -> Iterator[_RawMessage
             current.data += line.data
     if current is not None:
         yield current
+
+
+def _rejoined(pieces: Iterator[_RawMessage], file_format: _Format) -> Iterator[_RawMessage]:
+    """Undo the splits at lines of a text that only look like the beginning of a message."""
+    current = next(pieces)
+    for piece in pieces:
+        if file_format.is_message(piece.data):
+            yield current
+            current = piece
+        elif not current.is_too_large:
+            current.data += piece.data
+    yield current
 
 
 def _lines(path: Path, file: BufferedReader, complain: Complain) -> Iterator[_Line]:

@@ -1,79 +1,146 @@
-"""Decodes the text and the headers of mails, whose charsets are often wrong or missing."""
+"""Chooses the charset for the text and the headers of a mail (ADR 0181).
+
+A label that fits is believed. Only bytes without a usable label are guessed, by chardet in `_guess`.
+"""
 
 import re
-from contextlib import suppress
+from dataclasses import dataclass
 from email import errors, header
 
-import charset_normalizer
+import chardet
 
-UNDECODED = "\N{REPLACEMENT CHARACTER}"
-# Mail programs name a charset and use its superset. Latin-1 is also their default for anything, so it counts as no name.
-SUPERSETS = {"ks_c_5601-1987": "cp949", "euc-kr": "cp949", "gb2312": "gb18030", "shift_jis": "cp932", "iso-8859-1": ""}
-_PYTHON_NAMES = {"windows-874": "cp874", "windows-31j": "cp932", "iso-8859-8-i": "iso-8859-8", "iso-2022-jp": "iso2022_jp_ext"}
-# Detection is left to charset-normalizer only for other scripts than Latin: a few accents are too little evidence.
-_DETECTED = ["cp949", "cp932", "euc_jp", "gb18030", "big5", "cp1251", "koi8_r", "cp1253", "cp1255", "cp1256"]
-_NON_LATIN_WORD = re.compile(rb"[\x80-\xff]{4,}")
-EVIDENCE_MIN = 24  # Bytes in such words.
-SAMPLE_MAX = 100_000  # Bytes or characters that are examined for a guess.
+from board_web.importing.charset_codecs import UNDECODED, codec_named_within, codec_of, read
+
+SAMPLE_MAX = 100_000  # Bytes that are examined for a guess.
+# A guess is doubtful below this confidence, or unless its confidence is LEAD_MIN times that of any different reading.
+CONFIDENCE_MIN = 0.1
+LEAD_MIN = 3
+# The charsets that are common in mail. chardet also knows those of DOS and of mainframes, which would only add wrong guesses.
+_GUESSED_CHARSETS = (
+    *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp874"),
+    *("iso8859-2", "iso8859-7", "koi8-u", "cp932", "euc-jp", "cp949", "gb18030", "big5"),
+)
+_WESTERN = "cp1252"
 _ENCODED_WORD = r"=\?[\w*:.-]+\?[BbQq]\?[^?]*\?="  # RFC 2047: =?charset?encoding?text?=
 _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neighbours may share the bytes of one character.
 
 
-def decode(data: bytes, charset: str | None) -> str:
-    """Decode as UTF-8 or in the named charset, and guess if neither fits. Bytes that fit nothing become U+FFFD."""
-    named = charset or ""
-    named = (SUPERSETS | _PYTHON_NAMES).get(named, named)
-    # Other charsets are hardly ever valid UTF-8, except those that have only ASCII bytes, such as ISO-2022.
-    candidates = (named, "utf-8") if data.isascii() else ("utf-8", named)
-    for candidate in candidates:
-        with suppress(ValueError, LookupError):
-            return data.decode(candidate)
-    return data.decode(_guess(data, named), "replace")
+@dataclass(frozen=True)
+class _Guess:
+    codec: str
+    is_doubtful: bool
 
 
-def decode_header(value: str, charset: str | None) -> str:
-    """Decode a header's encoded words, and its raw 8-bit bytes, which are surrogates in `value`."""
-    text = decode(value.encode(errors="surrogateescape"), charset)
-    return _ENCODED_WORDS.sub(_decode_words, text)
+class Decoder:
+    """Decodes the parts of one mail, and collects its doubts for the report. `archive_charset` is the value of `--charset`."""
+
+    def __init__(self, archive_charset: str | None = None) -> None:
+        self.doubts: list[str] = []
+        self.has_doubtful_label = False
+        self._archive_codec = codec_of(archive_charset)
+
+    def text(self, data: bytes, label: str | None) -> str:
+        return read(data, self.codec_for(data, label) or "ascii")
+
+    def header(self, value: str, text_charset: str | None) -> str:
+        """Decode a header's encoded words, and its raw 8-bit bytes, which are surrogates in `value`.
+
+        Raw bytes have no label of their own. Unless they are UTF-8 (RFC 6532), they are usually in the charset of the text.
+        """
+        data = value.encode(errors="surrogateescape")
+        codec = codec_of(text_charset)
+        is_like_text = codec is not None and _extends_ascii(codec) and _is_valid(data, codec) and not _rival_of(codec, data)
+        text = self.text(data, codec if is_like_text else None)
+        return _ENCODED_WORDS.sub(self._encoded_words, text)
+
+    def _encoded_words(self, found: re.Match[str]) -> str:
+        try:
+            return "".join(self.text(data, label) for data, label in header.decode_header(found[0]))
+        except (errors.HeaderParseError, TypeError, AttributeError):
+            return found[0]  # Damaged words stay as they are.
+
+    def codec_for(self, data: bytes, label: str | None) -> str | None:
+        """Return the codec in which the bytes are read, or None for ASCII without a label."""
+        labelled = codec_of(label)
+        named_within = codec_named_within(data)
+        if named_within and _is_valid(data, named_within):
+            return named_within
+        if labelled and _is_valid(data, labelled):
+            return self._believe(labelled, data)
+        if _is_utf_8(data):
+            return "utf-8"
+        for codec in (labelled, named_within):
+            if codec and _valid_share(data, codec) >= 0.5:  # A few bad characters do not disprove a label.
+                return self._believe(codec, data)
+        return None if data.isascii() else self._without_label(data)
+
+    def _believe(self, labelled: str, data: bytes) -> str:
+        """Keep a label even if it looks wrong, but report that. Only the operator can overrule it."""
+        rival = _rival_of(labelled, data)
+        if rival is None or self._archive_codec == labelled:
+            return labelled
+        if self._archive_codec and read(data, self._archive_codec) == read(data, rival):
+            return rival
+        self.has_doubtful_label = True
+        self.doubts.append(f"it is read as {labelled}, as its label says; if it is garbled, import again with --charset {rival}")
+        return labelled
+
+    def _without_label(self, data: bytes) -> str:
+        if _valid_share(data, "utf-8") > 0.75:  # Other charsets hardly ever form that many valid sequences.
+            return "utf-8"
+        if self._archive_codec and _valid_share(data, self._archive_codec) >= 0.5:
+            return self._archive_codec
+        guess = _guess(data)
+        if self._archive_codec:
+            self.doubts.append(f"it is not in the charset that --charset names, so {guess.codec} was guessed")
+        elif guess.is_doubtful:
+            self.doubts.append(f"its charset was guessed as {guess.codec}; if it is garbled, import again with --charset")
+        return guess.codec
 
 
-def _decode_words(found: re.Match[str]) -> str:
-    try:
-        return "".join(decode(data, charset) for data, charset in header.decode_header(found[0]))
-    except (errors.HeaderParseError, TypeError, AttributeError):
-        return found[0]  # Damaged words stay as they are.
+def _guess(data: bytes) -> _Guess:
+    # Lines of plain ASCII, such as quoted code, say nothing about the charset.
+    sample = b"\n".join(line for line in data.splitlines() if not line.isascii())[:SAMPLE_MAX]
+    candidates = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_GUESSED_CHARSETS, no_match_encoding=None)
+    best = candidates[0]
+    codec = codec_of(best["encoding"])
+    if codec is None:
+        return _Guess(_WESTERN, is_doubtful=True)
+    close_codecs = [codec_of(other["encoding"]) for other in candidates if other["confidence"] * LEAD_MIN > best["confidence"]]
+    readings = {read(sample, close_codec) for close_codec in close_codecs if close_codec}
+    return _Guess(codec, is_doubtful=best["confidence"] < CONFIDENCE_MIN or len(readings) > 1)
 
 
-def _guess(data: bytes, named: str) -> str:
-    sample = data[:SAMPLE_MAX]
-    if _fits(sample, "utf-8", letters_per_error=1):
+def _rival_of(codec: str, data: bytes) -> str | None:
+    """Return another codec in which the bytes clearly seem to be, if there is one."""
+    if data.isascii() or codec.startswith("utf"):
+        return None
+    if _is_utf_8(data):
         return "utf-8"
-    if _fits(sample, named, letters_per_error=5):
-        return named
-    korean = sample.decode("cp949", "replace")
-    may_be_korean = len(re.findall("[가-힣]{2}", korean)) > korean.count(UNDECODED)
-    if may_be_korean and _is_everyday_korean(korean):
-        return "cp949"
-    if sum(map(len, _NON_LATIN_WORD.findall(sample))) >= EVIDENCE_MIN:
-        detected = charset_normalizer.from_bytes(sample, cp_isolation=_DETECTED).best()
-        if detected is not None:
-            return detected.encoding
-    return "cp949" if may_be_korean else "cp1252"
+    if codec != _WESTERN:  # Somebody has chosen any other label, whereas this one is many programs' default.
+        return None
+    guess = _guess(data)
+    return None if guess.is_doubtful or read(data, guess.codec) == read(data, codec) else guess.codec
 
 
-def _fits(data: bytes, charset: str, letters_per_error: int) -> bool:
-    """Return whether the text is in this charset, apart from a few bytes, such as those of a list's footer."""
-    try:
-        text = data.decode(charset, "replace")
-    except (ValueError, LookupError):
-        return False
-    error_count = text.count(UNDECODED)
-    letter_count = sum(not character.isascii() for character in text) - error_count
-    return letter_count > letters_per_error * error_count
+def _extends_ascii(codec: str) -> bool:
+    """Return whether ASCII means the same in this codec. In UTF-16, UTF-7 and HZ it does not."""
+    printable = bytes(range(0x20, 0x7F))
+    return read(printable, codec) == printable.decode()
 
 
-def _is_everyday_korean(text: str) -> bool:
-    """Other scripts, read as Korean, give many Chinese characters, and rare syllables, which take over two bytes in EUC-KR."""
-    letters = [character for character in text if character.isalpha() and not character.isascii()]
-    everyday = [letter for letter in re.findall("[가-힣ㄱ-ㅣ]", text) if len(letter.encode("euc-kr")) == 2]
-    return len(everyday) >= 0.85 * len(letters)
+def _is_utf_8(data: bytes) -> bool:
+    return not data.isascii() and _is_valid(data, "utf-8")
+
+
+def _is_valid(data: bytes, codec: str) -> bool:
+    return _valid_share(data, codec) == 1
+
+
+def _valid_share(data: bytes, codec: str) -> float:
+    """Return which share of the characters beyond ASCII can be decoded, from 0 to 1."""
+    text = read(data, codec)
+    written_as_such = data.count(UNDECODED.encode()) if codec == "utf-8" else 0  # A mail may quote garbled text.
+    invalid_count = text.count(UNDECODED) - written_as_such
+    beyond_ascii_count = len(text) - len(text.encode("ascii", "ignore"))
+    return 1 - invalid_count / beyond_ascii_count if invalid_count else 1

@@ -62,7 +62,8 @@ class ContentBuilder:
         text = _FILE_LINK.sub(self._resolve_link, markdown)
         if heading:
             text = f"{markdown_of(heading)}\n\n{text}"
-        if "\N{REPLACEMENT CHARACTER}" in text and not self._message.is_verbatim:
+        shown = (text, self._message.subject, self._message.name, *(name for name, _data in files))
+        if any("\N{REPLACEMENT CHARACTER}" in part for part in shown) and not self._message.is_verbatim:
             self.losses.append("some characters could not be decoded")
         # A stored text has one language for all readers, so the notes take that of the message.
         is_korean = re.search("[가-힣]", self._message.subject + text) is not None
@@ -77,10 +78,14 @@ class ContentBuilder:
         # A text from another board may show as many files as it has room for.
         count_max = self._limit // LINK_LENGTH_MIN if self._message.is_verbatim else FILES_MAX
         for position, (name, data) in enumerate(named_files[:count_max]):
+            if position in self._message.hidden_files:
+                continue
             stored = self._store_file(name, _read(data))
             if stored is not None:
                 self._file_by_position[position] = stored
-        others = named_files[count_max:]
+        others = [
+            file for position, file in enumerate(named_files[count_max:], count_max) if position not in self._message.hidden_files
+        ]
         if sum(_size(data) for _name, data in others) > picture_sizes.BYTES_MAX:
             self.losses += [f"{name} is not imported: there are over {count_max} files" for name, _data in others]
         elif others:

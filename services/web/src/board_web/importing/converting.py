@@ -54,8 +54,12 @@ class Converter:
         repair_files: RepairFiles | None = None,
         spool_path: Path | None = None,
         is_dry_run: bool = False,
+        checks_all: bool = False,
     ) -> None:
-        """`posts` and `comments` get the records of new texts, and `complain` the lines of the report."""
+        """`posts` and `comments` get the records of new texts, and `complain` the lines of the report.
+
+        With `checks_all`, even the messages that this release has imported are converted again, for repairs.
+        """
         self.complain = complain
         self.waiting = 0  # How many messages are yet to be converted.
         self.spool = Spool(spool_path)
@@ -75,6 +79,8 @@ class Converter:
         self._placements: Iterator[Placement] | None = None
         self._converted_count = 0
         for entry in Entry.objects.order_by("id").iterator():
+            if checks_all:
+                entry.importer_version = AWAITS_REPAIR
             self.spool.save_entry(entry)
 
     def add(self, place: str, message: Message) -> None:
@@ -155,7 +161,14 @@ class Converter:
         if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
             record["writer_id"] = str(stored.writer_id)
         self._write(placement, record | self._texts(placement, spooled, AuthorFiles(author)))
+        if stored is not None and message.is_mail:
+            self._remove_split_off_posts(spooled)
         self._count(placement.entry)
+
+    def _remove_split_off_posts(self, spooled: Spooled) -> None:
+        for post in self._repairs.split_off_posts(spooled.message):
+            self._write_repair(post, {"id": str(post.id), "remove": True})
+            self.report.note(spooled, f"its end had become the post {post.id}, which is removed unless somebody has touched it")
 
     def _report_doubtful_claim(self, stored: StoredText, spooled: Spooled) -> None:
         """Warn, once for each member and sender, if a repair may take texts out of a member's account."""

@@ -56,7 +56,8 @@ _STANDARD_FOOTERS = (
 _TARGETS = "(?#targets)"  # Where a pattern allows _REPEATED_TARGET. It is short, because thousands of patterns are counted.
 _PLACEHOLDERS = {
     "NAME": r"\S{1,80}",
-    "ADDRESS": r"(?:[^\s@]{1,200}+@\S{1,400}+|\S{1,200}+ at \S{1,200}+)" + _TARGETS + r"(?: \.)?",  # Pipermail writes " at ".
+    # Pipermail writes "at" in the list's language.
+    "ADDRESS": r"(?:[^\s@]{1,200}+@\S{1,400}+|\S{1,200}+ (?:at|\S{1,20}+(?= [\w-]++\.\w)) \S{1,200}+)" + _TARGETS + r"(?: \.)?",
     "URL": r"<?https?://\S++" + _TARGETS + r"(?: \.)?",
 }
 _DIVIDER = re.compile(r"[-_=~+─━—][-_=~+─━—.,]++")

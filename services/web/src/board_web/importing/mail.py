@@ -5,6 +5,7 @@ A mail's id and time identify it in earlier imports, so any change of how they a
 """
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime
 from email import parser, policy, utils
 from email.message import Message as Mail
@@ -12,11 +13,11 @@ from email.message import Message as Mail
 from servicekit.outbox.publishing import now
 
 from board_web.importing import mail_body, senders
-from board_web.importing.charsets import SUPERSETS, decode, decode_header
+from board_web.importing.charsets import Decoder
 from board_web.importing.mail_html import HTML_MAX
 from board_web.importing.message import Message
 
-__all__ = ["HEADER_MAX", "HTML_MAX", "REFERENCES_MAX", "SEPARATOR", "SUPERSETS", "decode", "parse"]
+__all__ = ["HEADER_MAX", "HTML_MAX", "REFERENCES_MAX", "SEPARATOR", "false_separator_times", "has_headers", "parse"]
 
 HEADER_MAX = 10_000  # Characters.
 REFERENCES_MAX = 20
@@ -33,6 +34,14 @@ SEPARATOR = re.compile(
     """,
     re.VERBOSE,
 )
+_SEPARATOR_AND_HEADERS = re.compile(
+    rb"""
+    .*+\n
+    (?: (?: [!-9;-~]++: | [ \t] | >From[ ] ) .*+\n ){0,1000}?  # A line such as "Cost: 5" may be a header, but proves nothing.
+    (?: From | Date | Subject | Message-ID | Received | Return-Path | Content-Type | X-[\w-]+ ) [ ]*:
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
 _WHOLE_LINES = re.compile(rb".{1,65536}[^\n]*\n?", re.DOTALL)
 _ESCAPED_FROM = re.compile(rb"^>(>*From )", re.MULTILINE)
 _MESSAGE_ID = re.compile(r"(?<=<)[^<>]+|[^\s<>]+@[^\s<>,]+")  # HyperKitty writes no <>.
@@ -40,30 +49,52 @@ _MESSAGE_ID = re.compile(r"(?<=<)[^<>]+|[^\s<>]+@[^\s<>,]+")  # HyperKitty write
 
 class _RawHeaders(policy.Compat32):
     def header_fetch_parse(self, name: str, value: str) -> str:
-        return " ".join(value[:HEADER_MAX].split())  # 8-bit bytes stay surrogates, for `decode_header`.
+        return " ".join(value[:HEADER_MAX].split())  # 8-bit bytes stay surrogates, for `Decoder.header`.
 
 
-def parse(raw: bytes | bytearray) -> Message:
-    """Parse a mail with its separator line. Raises ValueError if it has no date."""
+def has_headers(raw: bytes | bytearray) -> bool:
+    """Return whether a mail's headers follow the first line. If not, that line only looks like a separator."""
+    return _SEPARATOR_AND_HEADERS.match(raw) is not None
+
+
+def parse(raw: bytes | bytearray, archive_charset: str | None = None) -> Message:
+    """Parse a mail with its separator line. `archive_charset` is for unlabelled text. Raises ValueError if it has no date."""
     start = raw.find(b"\n") + 1 or len(raw)
     mail = _parse_mime(raw, start)
     time = _time(mail, separator=bytes(raw[:start]))
-    charset = mail_body.charset_of(mail)
-    author = senders.author_of(mail, charset)
-    body = mail_body.read(mail)
+    decoder = Decoder(archive_charset)
+    charset = mail_body.charset_of(mail, decoder)
+    author = senders.author_of(mail, charset, decoder)
+    subject = decoder.header(mail.get("Subject", ""), charset)
+    body = mail_body.read(mail, decoder)
+    remarks = list(dict.fromkeys(decoder.doubts))
+    if body.has_hidden_words:
+        remarks.append("words that its HTML hides are left out")
     return Message(
         id=mail.get("Message-ID", "").partition(">")[0].strip("< "),
         references=_references(mail),
         time=time,
         name=author.name,
         address=author.address,
-        subject=decode_header(mail.get("Subject", ""), charset),
+        subject=subject,
         text=body.text.content,
         files=list(body.files),
-        problems=[],
+        problems=remarks,
         is_markdown=body.text.is_markdown,
         losses=list(dict.fromkeys(body.text.losses)),
+        hidden_files=body.hidden_files,
+        has_doubtful_label=decoder.has_doubtful_label,
     )
+
+
+def false_separator_times(text: str) -> list[datetime]:
+    """Return the times in those lines of a text that look like separators."""
+    times = []
+    for line in text.encode(errors="replace").splitlines():
+        if SEPARATOR.match(line):
+            with suppress(ValueError):
+                times.append(_time(Mail(), line))
+    return times
 
 
 def _parse_mime(raw: bytes | bytearray, start: int) -> Mail:

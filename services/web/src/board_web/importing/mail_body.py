@@ -2,6 +2,7 @@
 
 import binascii
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from email import errors, message_from_bytes
@@ -10,8 +11,11 @@ from functools import reduce
 from typing import cast
 from urllib.parse import unquote
 
+from bs4.dammit import EncodingDetector
+
 from board_web.importing import mail_html, senders
-from board_web.importing.charsets import decode, decode_header
+from board_web.importing.charset_codecs import codec_of
+from board_web.importing.charsets import Decoder
 from board_web.importing.escaping import markdown_of
 from board_web.importing.mail_texts import Text, better_of, joined
 
@@ -26,28 +30,57 @@ _SIGNATURE_LINE = "-- "
 class Body:
     text: Text = field(default_factory=Text)
     files: list[tuple[str, bytes]] = field(default_factory=list)
+    has_hidden_words: bool = False
+    hidden_files: set[int] = field(default_factory=set)  # Positions in `files`.
 
 
-def read(mail: Mail) -> Body:
+def read(mail: Mail, decoder: Decoder | None = None) -> Body:
     body = Body()
-    body.text = _Reader(body.files).read(mail)
+    body.text = _Reader(body, decoder or Decoder()).read(mail)
     return body
 
 
-def charset_of(mail: Mail) -> str | None:
-    """Return the first charset that any part names, which is the likeliest for raw 8-bit headers."""
-    return next(filter(None, mail.get_charsets()), None)
+def charset_of(mail: Mail, decoder: Decoder | None = None) -> str | None:
+    """Return the charset of the mail's own text, which is the likeliest for raw 8-bit headers. Attachments do not count."""
+    decoder = decoder or Decoder()
+    for part in _own_texts(mail):
+        data = _content(part)
+        if codec := decoder.codec_for(data, _label(part, data)):
+            return codec
+    return None
+
+
+def _own_texts(part: Mail) -> Iterator[Mail]:
+    if _is_file(part) or _is_forwarded(part) or part.get_content_disposition() == "attachment":
+        return
+    if part.is_multipart():
+        for child in _children(part):
+            yield from _own_texts(child)
+    else:
+        yield part
+
+
+def _label(part: Mail, data: bytes) -> str | None:
+    """Return the charset that a part declares: in its header, or else in the <meta> element of its HTML."""
+    label = part.get_content_charset()
+    if codec_of(label) or part.get_content_type() != "text/html":
+        return label
+    codec = codec_of(EncodingDetector.find_declared_encoding(data, is_html=True))
+    # HTML that can be searched as ASCII is not in UTF-16, although Word may say so.
+    return None if codec and codec.startswith("utf-16") else codec
 
 
 class _Reader:
     """Reads one mail. A forwarded mail gets its own reader, because it may use the same content ids."""
 
-    def __init__(self, files: list[tuple[str, bytes]]) -> None:
-        self._files = files
+    def __init__(self, body: Body, decoder: Decoder) -> None:
+        self._body = body
+        self._files = body.files
+        self._decoder = decoder
         self._file_numbers: dict[str, int] = {}  # By the URL with which HTML refers to the file.
 
     def read(self, mail: Mail) -> Text:
-        self._collect_files(mail, charset_of(mail))  # First, because HTML precedes its pictures.
+        self._collect_files(mail, charset_of(mail, self._decoder))  # First, because HTML precedes its pictures.
         return self._text(mail)
 
     def _collect_files(self, part: Mail, charset: str | None) -> None:
@@ -56,11 +89,19 @@ class _Reader:
                 self._file_numbers[f"cid:{part['Content-ID'].strip('<> ')}"] = len(self._files)
             if "Content-Location" in part:
                 self._file_numbers[part["Content-Location"]] = len(self._files)
-            name = part.get_filename() or part.get_content_type().replace("/", ".")
-            self._files.append((decode_header(name, part.get_content_charset() or charset), _content(part)))
+            self._files.append((self._file_name(part, charset), _content(part)))
         elif part.is_multipart() and not _is_forwarded(part):
             for child in _children(part):
                 self._collect_files(child, charset)
+
+    def _file_name(self, part: Mail, charset: str | None) -> str:
+        name = part.get_param("filename", header="Content-Disposition") or part.get_param("name")
+        if isinstance(name, tuple):  # RFC 2231: a label, a language, and the bytes as Latin-1.
+            label, _language, value = name
+            return self._decoder.text(value.encode("latin-1", "surrogateescape"), label).strip()
+        if not name and part.get_content_type() == "text/calendar":
+            return "invitation.ics"
+        return self._decoder.header(part.get_filename() or part.get_content_type().replace("/", "."), charset)
 
     def _text(self, part: Mail) -> Text:
         if _is_file(part):
@@ -80,7 +121,7 @@ class _Reader:
         texts = [self._text(child) for child in children]
         if part.get_content_maintype() == "message":  # A delivery report consists of headers.
             fields = [f"{name}: {value}" for child in children for name, value in child.items()]
-            return joined([Text(decode_header("\n".join(fields), None)), *texts])
+            return joined([Text(self._decoder.header("\n".join(fields), None)), *texts])
         if part.get_content_subtype() == "alternative" and len(texts) <= ALTERNATIVES_MAX:
             plain_first = sorted(texts, key=lambda text: text.is_markdown)
             return reduce(better_of, plain_first, Text())
@@ -92,20 +133,24 @@ class _Reader:
         if _is_base64(part) and not mail.keys():  # RFC 2046 forbids this encoding here, so the parser has not undone it.
             mail["Content-Transfer-Encoding"] = "base64"
             mail = message_from_bytes(_content(mail), policy=part.policy)
-        text = _Reader(self._files).read(mail)
-        charset = charset_of(mail)
-        name = senders.author_of(mail, charset).name or "…"
-        heading = [f"{name}:", *(decode_header(mail[header], charset) for header in ("Subject", "Date") if header in mail)]
+        text = _Reader(self._body, self._decoder).read(mail)
+        charset = charset_of(mail, self._decoder)
+        name = senders.author_of(mail, charset, self._decoder).name or "…"
+        heading = [f"{name}:", *(self._decoder.header(mail[header], charset) for header in ("Subject", "Date") if header in mail)]
         if text.is_markdown:
             heading = [markdown_of(line) for line in heading]
         return replace(text, content="\n> ".join([*heading, *text.content.strip("\n").splitlines()]))
 
     def _single(self, part: Mail) -> Text:
-        content = decode(_content(part), part.get_content_charset()).replace("\r\n", "\n")
+        data = _content(part)
+        content = self._decoder.text(data, _label(part, data)).replace("\r\n", "\n")
         if not content.strip():
             return Text()
         if part.get_content_type() == "text/html":
-            return mail_html.convert(_DATA_URL.sub(self._detach_picture, content), self._file_numbers)
+            text = mail_html.convert(_DATA_URL.sub(self._detach_picture, content), self._file_numbers)
+            self._body.has_hidden_words |= text.has_hidden_words
+            self._body.hidden_files |= text.hidden_files
+            return text
         if str(part.get_param("format")).lower() == "flowed":
             return Text(_unwrapped(content, deletes_space=str(part.get_param("delsp")).lower() == "yes"))
         return Text(content)

@@ -19,7 +19,7 @@ from bs4 import BeautifulSoup, Tag
 from bs4.element import NavigableString
 from markdownify import ATX, MarkdownConverter
 
-from board_web.importing import escaping, html_styles, html_tables
+from board_web.importing import escaping, html_hidden, html_styles, html_tables
 from board_web.importing.addresses import CONTROLS
 from board_web.importing.mail_texts import Text
 from board_web.markup import links, parser
@@ -40,12 +40,12 @@ _TAGS = {
     *("table", "tbody", "tr", "td", "th", *_LIKE_DIV, *_EMBEDDED, *_LIKE_SPAN),
 }
 _ATTRIBUTES = {
-    *("style", "class", "id", "role", "href", "src", "data", "alt", "width"),
+    *("style", "class", "id", "role", "href", "src", "data", "alt"),
     *("start", "value", "type", "reversed", "colspan", "rowspan"),
 }
 _SCHEMES = nh3.ALLOWED_URL_SCHEMES | {"cid", "file", "git", "sftp", "smb", "skype", "zoommtg"}
 _cleaner = nh3.Cleaner(
-    tags=_TAGS, clean_content_tags={"script", "style", "title", "xml"}, attributes={"*": _ATTRIBUTES}, url_schemes=_SCHEMES
+    tags=_TAGS, clean_content_tags=html_hidden.NEVER_SHOWN, attributes={"*": _ATTRIBUTES}, url_schemes=_SCHEMES
 )
 
 _ONE_LINE = "_inline"  # markdownify's entry in `parent_tags` for places without line breaks, such as headings.
@@ -65,7 +65,11 @@ def convert(html: str, file_numbers: Mapping[str, int]) -> Text:
         text.losses.append(f"only the first {len(beginning):,} characters of its HTML were read")
     if re.search(r"<(?:svg|math)\b", beginning, re.IGNORECASE):
         text.losses.append("a drawing or a formula in its HTML is left out")
-    repaired = _cleaner.clean(CONTROLS.sub("", beginning))
+    visible, hidden = html_hidden.without_hidden(CONTROLS.sub("", beginning), _ATTRIBUTES, _SCHEMES)
+    text.has_hidden_words = hidden.has_words
+    hidden_urls = {unquote(url) for url in hidden.picture_urls}
+    text.hidden_files = {number for url, number in file_numbers.items() if url in hidden_urls}
+    repaired = _cleaner.clean(visible)
     repaired = CONTROLS.sub("", repaired)  # Entities such as &#1; have become characters, which would be taken for our marks.
     document = BeautifulSoup(f"<div>{repaired}</div>", "html.parser")
     converter = _Converter(text, file_numbers, beginning)
@@ -253,9 +257,8 @@ class _Converter(MarkdownConverter):
         number = self._file_numbers.get(unquote(str(element.get("src", ""))))
         if number is not None:
             self._result.needs_formatting = True
+            self._result.hidden_files.discard(number)  # The same picture may be hidden in another place.
             return f"![{label}](attachment:{number})"
-        if element.get("width") in ("0", "1"):  # An invisible picture only tracks the reader.
-            return label
         if url := _web_url(element, "src"):  # Pages load no pictures from other sites.
             return self._link(label or "picture", url)
         self._result.losses.append("a picture is not in the archive")

@@ -34,6 +34,9 @@ class Text:
     needs_formatting: bool = False  # It has what plain text cannot show: struck-out words, a table, or a picture in its place.
     links: list[str] = field(default_factory=list)  # The URLs behind labels.
     losses: list[str] = field(default_factory=list)
+    # What a single part's HTML hides: words, and pictures by their positions in `Message.files`.
+    has_hidden_words: bool = False
+    hidden_files: set[int] = field(default_factory=set)
 
     def as_markdown(self) -> str:
         return self.content if self.is_markdown else markdown_of(self.content)

@@ -32,3 +32,5 @@ class Message:
     readers: str = ""  # Who could read it on the board that exported it.
     address_key: str = ""  # The digest of the address, from a board that knew no more of this author.
     optional: dict[str, Any] = field(default_factory=dict)  # See `optional_fields`.
+    hidden_files: set[int] = field(default_factory=set)  # The positions of the files that the mail hides, which are not stored.
+    has_doubtful_label: bool = False  # Its text seems to be in another charset than it says.

@@ -4,16 +4,20 @@ A text is repaired in place, so it keeps its id, likes and answers. One in a wro
 so it moves only if nobody has touched it or its replies. The services check their part of these rules again when they write.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
+from django.db.models import Q
 from servicekit.upkeep.importing import StoredText
 
+from board_web.importing import authors, mail
 from board_web.importing.content import FULL_TEXT_NAME
-from board_web.importing.models import Entry
+from board_web.importing.message import Message
+from board_web.importing.models import Entry, digest
 from board_web.importing.spool import Spool, Spooled
 from board_web.pictures import uses
 
-IMPORTER_VERSION = 2  # Raise it when a repeated import should convert finished messages again. Release 1.0.0 has version 1.
+# Raise it when a repeated import should convert finished messages again. Release 1.0.0 has version 1, and 1.1.0 has 2.
+IMPORTER_VERSION = 3
 AWAITS_REPAIR = 0  # Stands in for the version while a text lacks a file only because its author's quota is full.
 
 
@@ -46,12 +50,32 @@ class Repairs:
         """Return why the message must not replace this text, or nothing if it may."""
         if text.is_edited:
             return "it has been edited on the board"
+        if spooled.message.has_doubtful_label:  # Earlier releases overruled such a label, probably rightly.
+            return "its label may name a wrong charset; name the right one with --charset"
         file_count = len(uses.ids_in(text.content))
         if f"[{FULL_TEXT_NAME}](" in text.content:
             file_count -= 1
         if file_count > spooled.file_count + len(uses.ids_in(spooled.message.text)):
             return "it has files that this archive lacks"
         return ""
+
+    def is_by_sender(self, entry: Entry, *, name: str, address: str) -> bool:
+        """Return whether the entry's text is on this board, and was written from this address."""
+        text = self._spool.stored(entry.text_id)
+        post = self._spool.stored(entry.article_id)
+        if text is None or post is None or post.board_id != self._board_id:
+            return False
+        sender = authors.Identity.of_sender(name, address)
+        return authors.sharing(sender.address_key).filter(Q(pk=text.writer_id) | Q(member_id=text.writer_id)).exists()
+
+    def split_off_posts(self, message: Message) -> Iterator[StoredText]:
+        """Yield the untitled posts that earlier releases made of a mail's end, below a line that looks like a separator."""
+        no_subject = digest(str(self._board_id), "")
+        for time in mail.false_separator_times(message.text):
+            for entry in self._spool.unmatched_entries(time):
+                post = self._spool.stored(entry.text_id)
+                if post is not None and entry.topic == no_subject and self.is_by_sender(entry, name="", address=""):
+                    yield post
 
     def may_move(self, entry: Entry, article_id: int | None) -> bool:
         """Return whether the entry's text may move into this post's thread, or with None become a post."""

@@ -8,13 +8,17 @@ to `test_sender`.
 """
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from email import utils
 from email.message import Message as Mail
+from functools import partial
 
 from board_web.importing.addresses import AT, ATEXT, HOST, address_of
-from board_web.importing.charsets import decode_header
+from board_web.importing.charsets import Decoder
+from board_web.importing.names import NAMELESS_END
 
+_Decode = Callable[[str], str]
 FROM_MAX = 1000  # Characters of a name that are compared with the patterns.
 _ADDRESS = re.compile(
     rf"""
@@ -27,12 +31,14 @@ _ADDRESS = re.compile(
     """,
     re.VERBOSE,
 )
-# Names that show that the address beside them is not the author's. The first that matches counts.
+# An archive may disguise an address beyond recovery, as in "jo @ending from ex@mple@org (Jo Kay)".
+_DISGUISED_ADDRESS = re.compile(r"(?=[^(]*(?:@| at ))(?P<address>[^()<>]+) \((?P<name>.*)\)")
+# The forms in which list servers rewrite a name. The first that matches counts, but only with evidence of a list.
 _REWRITTEN_NAMES = (
-    re.compile(r"(?P<name>.*?)\( ?via .*"),  # Sympa: "Ann Lee" (via walk Mailing List)
-    re.compile(r"(?P<name>)via .* Mailing List"),  # The same without a name.
-    re.compile(r".* Mailing List\W+on behalf of ?(?P<name>[^()]*)\)?"),  # Sympa: "walk Mailing List" (on behalf of Ann Lee)
-    re.compile(r"(?P<name>.*) (?:via .*|Via \S+\.\S+)"),  # Mailman, Google Groups and Groups.io: Ann Lee via Walk
+    re.compile(r"(?P<name>.*?)\( ?via (?P<list>.*)"),  # Sympa: "Ann Lee" (via walk Mailing List)
+    re.compile(r"(?P<name>)via (?P<list>.* Mailing List)"),  # The same without a name.
+    re.compile(r"(?P<list>.* Mailing List)\W+on behalf of ?(?P<name>[^()]*)\)?"),  # "walk Mailing List" (on behalf of Ann Lee)
+    re.compile(r"(?P<name>.*) (?:via |Via (?=\S+\.\S+$))(?P<list>.*)"),  # Mailman, Google Groups and Groups.io: Ann Lee via Walk
 )
 # Addresses that contain the author's.
 _ENCODED_ADDRESSES = (
@@ -57,7 +63,7 @@ class _Rewritten:
     """A mail whose `From` has the author's name with the list's address."""
 
     mail: Mail
-    charset: str | None
+    decode: _Decode
     name: str
     list_address: str
 
@@ -65,25 +71,28 @@ class _Rewritten:
         return address not in ("", self.list_address) and not _is_list(address, self.mail)
 
     def person(self, header: str) -> Person:
-        return _person(self.mail.get(header, ""), self.charset)
+        return _person(self.mail.get(header, ""), self.decode)
+
+    def everybody(self, header: str) -> list[Person]:
+        pairs = utils.getaddresses([self.mail.get(header, "").replace("(a)", "@")])  # HyperKitty's (a) would be a comment.
+        return [_person(f"{name} <{address}>", self.decode) for name, address in pairs]
 
     def people(self, header: str) -> list[Person]:
         """Return everybody in a header but the list."""
-        pairs = utils.getaddresses([self.mail.get(header, "").replace("(a)", "@")])  # HyperKitty's (a) would be a comment.
-        people = [_person(f"{name} <{address}>", self.charset) for name, address in pairs]
-        return [person for person in people if self.is_personal(person.address)]
+        return [person for person in self.everybody(header) if self.is_personal(person.address)]
 
 
-def author_of(mail: Mail, charset: str | None) -> Person:
+def author_of(mail: Mail, charset: str | None, decoder: Decoder | None = None) -> Person:
     """Return the name under which the mail was sent, and its author's own address. `charset` is for raw 8-bit headers."""
-    shown = _person(mail.get("From", ""), charset)
-    own_name = _name_before_rewriting(shown, mail, charset)
+    decode = partial((decoder or Decoder()).header, text_charset=charset)
+    shown = _person(mail.get("From", ""), decode)
+    own_name = _name_before_rewriting(shown, mail, decode)
     name = shown.name if own_name is None else own_name
     if _decoded(shown.address) != shown.address:
         return Person(name, _decoded(shown.address))
     if own_name is None and not _is_list(shown.address, mail):
         return shown
-    rewritten = _Rewritten(mail, charset, name, shown.address)
+    rewritten = _Rewritten(mail, decode, name, shown.address)
     name = rewritten.person("X-Original-From").name or name  # This also covers servers that translate "via".
     for rule in _ADDRESS_RULES:
         for address in rule(rewritten):
@@ -92,12 +101,15 @@ def author_of(mail: Mail, charset: str | None) -> Person:
     return Person(name, "")
 
 
-def _person(header: str, charset: str | None) -> Person:
+def _person(header: str, decode: _Decode) -> Person:
     """Parse `Name <address>`, or pipermail's `name at example.org (Name)`."""
-    header = decode_header(header, charset)
+    header = decode(header)
     found = _ADDRESS.fullmatch(utils.parseaddr(header)[1])
     if found is None or found[0] not in header:  # It is not as in RFC 5322, so the first address in <> counts, or the first.
         found = max(_ADDRESS.finditer(header), key=lambda candidate: bool(candidate["marked"]), default=None)
+    if found is None and (disguised := _DISGUISED_ADDRESS.fullmatch(header[:FROM_MAX])):
+        repeats_address = "@" in disguised["name"] or disguised["name"] == disguised["address"]
+        return Person(header[:2] + NAMELESS_END if repeats_address else _unquoted(disguised["name"]), "")
     name = _ADDRESS.sub("", header)
     name = re.sub(r"<[^<>]*>?|[>\\]|\(\)", "", name).strip()
     if name.startswith("(") and name.endswith(")"):
@@ -111,19 +123,39 @@ def _unquoted(name: str) -> str:
     return f'{bare}"' if has_open_nickname else bare
 
 
-def _name_before_rewriting(shown: Person, mail: Mail, charset: str | None) -> str | None:
+def _name_before_rewriting(shown: Person, mail: Mail, decode: _Decode) -> str | None:
     """Return the name without what a list server has added, or None if it has added nothing."""
     list_tag = f"[{shown.address.partition('@')[0]}]"  # Yahoo: "Ann Lee ann@example.org [walk]" <walk@yahoogroups.com>
-    has_two_addresses = decode_header(mail.get("From", ""), charset).count("@") > 1
-    is_sent_to_itself = shown.address == _person(mail.get("To", ""), charset).address
+    has_two_addresses = decode(mail.get("From", "")).count("@") > 1
+    is_sent_to_itself = shown.address == _person(mail.get("To", ""), decode).address
     if shown.name.lower().endswith(list_tag) and (has_two_addresses or is_sent_to_itself or _is_list(shown.address, mail)):
         return _unquoted(shown.name[: -len(list_tag)])
     for pattern in _REWRITTEN_NAMES:
         if found := pattern.fullmatch(shown.name[:FROM_MAX]):
-            return _unquoted(found["name"])
+            rewritten = _Rewritten(mail, decode, _unquoted(found["name"]), shown.address)
+            return rewritten.name if _has_evidence(rewritten, found["list"]) else None
     if is_sent_to_itself and "X-Original-From" in mail:
         return shown.name
     return None
+
+
+def _has_evidence(rewritten: _Rewritten, list_name: str) -> bool:
+    """Return whether more than the word "via" shows that a list has rewritten `From`. It is also in "Amici della via Appia"."""
+    mail = rewritten.mail
+    address = rewritten.list_address
+    if _is_list(address, mail) or _decoded(address) != address or "Mailing List" in list_name:
+        return True
+    other_addresses = _original_headers(rewritten) + _recipient_with_the_name(rewritten)
+    if any(map(rewritten.is_personal, other_addresses)):
+        return True
+    recipients = rewritten.everybody("To") + rewritten.everybody("Cc")
+    if Person(list_name, address) in recipients + rewritten.everybody("Reply-To"):
+        return True
+    is_named_after_address = re.sub(r"\W", "", list_name.lower()) == re.sub(r"\W", "", address.partition("@")[0])
+    if "To" not in mail:  # Pipermail keeps neither the recipients nor the list's headers.
+        return is_named_after_address
+    is_sent_to_itself = any(person.address == address for person in recipients)
+    return is_sent_to_itself and (is_named_after_address or not _resembles(address, rewritten.name))
 
 
 def _decoded(address: str) -> str:
@@ -150,7 +182,7 @@ def _original_headers(rewritten: _Rewritten) -> list[str]:
 
 def _within_the_name(rewritten: _Rewritten) -> list[str]:
     """Yahoo, and Sympa with some settings, move the address into the name."""
-    header = decode_header(rewritten.mail.get("From", ""), rewritten.charset)
+    header = rewritten.decode(rewritten.mail.get("From", ""))
     return [address_of(found) for found in _ADDRESS.finditer(header) if "@" in found[0]]
 
 

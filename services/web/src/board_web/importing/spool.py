@@ -8,9 +8,11 @@ import pickle
 import sqlite3
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from servicekit.ids import first_imported_id
 from servicekit.upkeep.importing import StoredText
 
 from board_web.importing.message import File, Message
@@ -133,6 +135,11 @@ class Spool:
         query = """SELECT * FROM entry WHERE topic = ? AND text_id BETWEEN ? AND ?
             AND key NOT IN (SELECT key FROM unplaced) ORDER BY text_id DESC"""
         return self._entries(query, topic, first_id, last_id)
+
+    def unmatched_entries(self, time: datetime) -> list[Entry]:
+        """Return the entries of this second whose keys no message of the archive has, the oldest first."""
+        query = "SELECT * FROM entry WHERE text_id >= ? AND text_id < ? AND key NOT IN (SELECT key FROM message) ORDER BY text_id"
+        return list(self._entries(query, first_imported_id(time), first_imported_id(time + timedelta(seconds=1))))
 
     # The texts on the board.
 

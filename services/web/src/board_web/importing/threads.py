@@ -47,25 +47,33 @@ class Threader:
     def place_all(self) -> None:
         """Add a `Placement` to the spool for each message that is to be imported or repaired."""
         for spooled in self._spool.unplaced():
-            if not spooled.message.id and self._spool.entry(spooled.key) is None:
+            if spooled.message.is_mail and self._spool.entry(spooled.key) is None:
                 self._adopt_earlier_entry(spooled)
         while (oldest := self._spool.take_unplaced()) is not None:
             self._place_with_ancestors(oldest, depth=0)
 
     def _adopt_earlier_entry(self, spooled: Spooled) -> None:
-        """Recognize a mail without an id by its time and subject. Its key depends on the text, which 1.0.0 read differently."""
+        """Recognize a mail whose id is missing or repeated. Its key depends on its text, which may be read differently now."""
         message = spooled.message
+        outdated = [entry for entry in self._spool.unmatched_entries(message.time) if entry.importer_version < IMPORTER_VERSION]
+        if message.id:
+            matches = [entry for entry in outdated if entry.reference == spooled.reference]
+        else:
+            topics = self._possible_topics(message)
+            matches = [entry for entry in outdated if entry.topic in topics]
+            # The subject may have been garbled too.
+            matches += [
+                entry for entry in outdated if self._repairs.is_by_sender(entry, name=message.name, address=message.address)
+            ]
+        if matches:
+            matches[0].key = spooled.key
+            self._spool.save_entry(matches[0])
+
+    def _possible_topics(self, message: Message) -> set[str]:
+        """Return the topics that an earlier import may have stored for a message. Release 1.0.0 knew fewer prefixes."""
         whole = subjects.folded(self._hide_addresses(message.subject))
         prefix_length = len(whole) - len(subjects.folded(self._subject(message).bare))
-        first_id = first_imported_id(message.time)
-        last_id = first_imported_id(message.time + timedelta(seconds=1)) - 1
-        for start in range(min(prefix_length, PREFIXES_MAX) + 1):  # That release also knew fewer prefixes.
-            entries = self._spool.entries_with_topic(self._topic(whole[start:]), first_id, last_id)
-            for entry in reversed(list(entries)):
-                if entry.importer_version < IMPORTER_VERSION and self._spool.message(entry.key) is None:
-                    entry.key = spooled.key
-                    self._spool.save_entry(entry)
-                    return
+        return {self._topic(whole[start:]) for start in range(min(prefix_length, PREFIXES_MAX) + 1)}
 
     def _place_with_ancestors(self, spooled: Spooled, depth: int) -> None:
         if depth < ANCESTORS_MAX:

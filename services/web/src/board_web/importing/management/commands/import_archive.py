@@ -15,6 +15,7 @@ from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.importing import read_listing
 
 from board_web.importing import archives, claims
+from board_web.importing.charset_codecs import codec_of
 from board_web.importing.converting import Converter, RepairFiles
 from board_web.importing.models import Entry
 from board_web.site.current import current
@@ -33,36 +34,45 @@ class Command(BaseCommand):
         parser.add_argument("board_id")
         parser.add_argument("files", type=Path, nargs="*")
         parser.add_argument("--dry-run", action="store_true", help="write only the report")
+        parser.add_argument("--charset", help="the charset of mail that names none")
 
     @translation.override("en")
-    def handle(self, work: Path, board_id: str, files: list[Path], *, dry_run: bool = False, **options: Any) -> None:
+    def handle(
+        self, work: Path, board_id: str, files: list[Path], *, dry_run: bool = False, charset: str | None = None, **options: Any
+    ) -> None:
         if not files:
             if not dry_run:
                 _finish()
             return
+        if charset is not None and codec_of(charset) is None:
+            raise CommandError(
+                f"--charset: {charset!r} is not a usable charset; name one such as windows-1252, iso-8859-2 or euc-kr"
+            )
         current.load()  # Dates without an offset are in the stored time zone.
         if not dry_run:
             with unit_of_work():
                 Entry.objects.filter(state="sending").update(state="interrupted")
         try:
-            totals = _convert(work, board_id, files, ProgressLines(self.stdout, is_wanted=True), is_dry_run=dry_run)
+            totals = _convert(work, board_id, files, ProgressLines(self.stdout, is_wanted=True), charset, is_dry_run=dry_run)
         except (sqlite3.OperationalError, OSError) as error:
             remedy = f"check that the archives can be read, and that there is room in {work} and for uploads"
             raise CommandError(f"the import has stopped: {error}; {remedy}; the same command continues it") from error
         self.stdout.write(json.dumps(totals))
 
 
-def _convert(work: Path, board_id: str, files: list[Path], show: ProgressLines, *, is_dry_run: bool) -> dict[str, int]:
+def _convert(
+    work: Path, board_id: str, files: list[Path], show: ProgressLines, charset: str | None, *, is_dry_run: bool
+) -> dict[str, int]:
     with ExitStack() as stack:
-        converter = _open_converter(stack, work, board_id, is_dry_run=is_dry_run)
-        count, unreadable = _read(files, converter, show)
+        converter = _open_converter(stack, work, board_id, is_dry_run=is_dry_run, checks_all=charset is not None)
+        count, unreadable = _read(files, converter, show, charset)
         while converter.waiting:
             converter.convert()
             show(2 * count - converter.waiting, 2 * count)
     return {"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}
 
 
-def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: bool) -> Converter:
+def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: bool, checks_all: bool) -> Converter:
     def create(name: str) -> IO[str]:
         return stack.enter_context((work / name).open("w", encoding="utf-8"))
 
@@ -77,13 +87,20 @@ def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: 
         stored_texts = chain.from_iterable(map(read_listing, listings))
         repair_files = RepairFiles(stored_texts, *map(create, REPAIRS))
     converter = Converter(
-        board_id, posts, comments, complain, repair_files=repair_files, spool_path=work / "spool", is_dry_run=is_dry_run
+        board_id,
+        posts,
+        comments,
+        complain,
+        repair_files=repair_files,
+        spool_path=work / "spool",
+        is_dry_run=is_dry_run,
+        checks_all=checks_all,
     )
     stack.callback(converter.spool.close)
     return converter
 
 
-def _read(files: list[Path], converter: Converter, show: ProgressLines) -> tuple[int, int]:
+def _read(files: list[Path], converter: Converter, show: ProgressLines, charset: str | None) -> tuple[int, int]:
     """Give the files' messages to the converter. Returns their number, and the number of parts that could not be read."""
     total_bytes = sum(path.stat().st_size for path in files)
     done_bytes = 0
@@ -97,7 +114,7 @@ def _read(files: list[Path], converter: Converter, show: ProgressLines) -> tuple
 
     for path in files:
         with path.open("rb") as file:
-            for place, message in archives.read(path, file, complain):
+            for place, message in archives.read(path, file, complain, charset):
                 converter.add(place, message)
                 count += 1
                 show(done_bytes + file.tell(), 2 * total_bytes)  # Reading is the first half of the bar.
