@@ -5,8 +5,8 @@ missing or has failed. A table is written once all its parts have a result.
 """
 
 import argparse
+import statistics
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -118,7 +118,10 @@ def write(listed: Mapping[str, Table], latest: Mapping[str, Result], manual: doc
             table.show(section.header, rows)
     if {"one", "three"} <= results.keys():
         rows = table.baseline_rows({1: results["one"], 3: results["three"]})
-        manual.replace_table(BASELINES, table.BASELINE_HEADER, rows, {"all": "in the rounds of the first two tables"})
+        # The runs are spelled out, because rows of the first two tables can be measured again without their baselines.
+        of_brokers = [latest[f"{name}/{part}"] for name in ("one", "three") for part in results[name]]
+        compared = {result.part: result for result in of_brokers if result.outcomes.keys() & table.BASELINES.keys()}
+        manual.replace_table(BASELINES, table.BASELINE_HEADER, rows, _runs(compared) if compared else {})
         loads = {name: results[name]["offered-load"] for name in ("one", "three")}
         if all(outcomes.get(side, Outcome()).figures for outcomes in loads.values() for side in (OURS, THEIRS)):
             pictures = {
@@ -133,8 +136,8 @@ def write(listed: Mapping[str, Table], latest: Mapping[str, Result], manual: doc
 
 def _runs(results: Mapping[str, Result]) -> dict[str, str]:
     """Describe the run of most parts as that of all, and then the others."""
-    usual, *others = [run for run, _ in Counter(result.run for result in results.values()).most_common()]
-    return {"all": usual} | {", ".join(f"`{part}`" for part in results if results[part].run == run): run for run in others}
+    usual = statistics.mode(result.run for result in results.values())
+    return {"all": usual} | {f"`{part}`": result.run for part, result in results.items() if result.run != usual}
 
 
 def _summary(result: Result) -> str:

@@ -159,5 +159,7 @@ def main(argv: list[str]) -> int:
     if not (options.no_write or options.ours_only or options.only):
         document.Manual().replace_table(title, table.HEADER, rows, {"all": run})
     elif options.update and not options.no_write:
-        document.Manual().update_rows(title, rows, {f"`{name}`": run for name in options.only})
+        # A measurement without any figure leaves its earlier rows in the table, so they keep their run.
+        measured = [name for name, sides in results.items() if sides[OURS].figures or sides.get(THEIRS, Outcome()).figures]
+        document.Manual().update_rows(title, rows, {f"`{name}`": run for name in measured})
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in rows) else 0

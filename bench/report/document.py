@@ -1,6 +1,6 @@
 """Writes benchmark results into the documentation, whose text is otherwise written by hand.
 
-A run replaces the table of its section in bench/RESULTS.md, and records itself in the table "Runs" of bench/METHOD.md. The page
+A run replaces the table of its section in bench/RESULTS.md, and records itself below that table (`provenance`). The page
 is shorter than the printed table: see `_page_row` and `_without_minor_rows`. The section "Missed goals", the tables of the page
 for users and the figures of the READMEs are derived from the tables after each change.
 """
@@ -14,17 +14,18 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bench.report import headlines, summary
+from bench.report import headlines, provenance, summary
 from bench.report.table import LONGEST_WAIT, number
 
 ROOT = Path(__file__).resolve().parents[2]
-RESULTS, METHOD, SUMMARY = "bench/RESULTS.md", "bench/METHOD.md", "docs/benchmarks.md"
+RESULTS, SUMMARY = "bench/RESULTS.md", "docs/benchmarks.md"
 # The pages that a run changes, and the directory of its plots.
-FILES = (RESULTS, METHOD, SUMMARY, *headlines.READMES)
+FILES = (RESULTS, SUMMARY, *headlines.READMES)
 PICTURES = "bench/pictures"
 PROCESS_MEMORY = re.compile(r"memory of [a-z0-9-]+( worker| jobs)?, MB")
 # A section has a table, or until its first run a paragraph that says so.
 TABLE = r"(?:\|.*\n)+|Not measured yet.*\n(?:.+\n)*"
+TABLE_WITH_RUNS = f"(?:{TABLE}){provenance.PATTERN}"
 MARK = re.compile(r"\*\*(.+)\*\*$")
 Row = Sequence[str]
 
@@ -54,18 +55,13 @@ class Manual:
         """Replace all results in the section `title` by these printed rows. `runs` says when and how which were measured."""
         columns = [name for name in header if name not in ("spread", "bound", "verdict")]
         head = [_line([*columns, "goal"]), "|---" + "|---:" * (len(columns) - 1) + "|---|\n"]
-        self._replace(RESULTS, title, TABLE, "".join(head) + "".join(map(_line, _without_minor_rows([*map(_page_row, rows)]))))
-        others = [row for row in self.rows("Runs", METHOD) if row[0] != title]
-        self._replace_rows(METHOD, "Runs", [*others, *((title, *run) for run in runs.items())])
-        self.derive()
+        self._write_table(title, "".join(head), [*map(_page_row, rows)], runs)
 
     def update_rows(self, title: str, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
         """Replace or append these printed rows in the section `title`, and keep the others with their runs."""
         merged = {row[0]: row for row in [*self.rows(title), *map(_page_row, rows)]}
-        self._replace_rows(RESULTS, title, _without_minor_rows([*merged.values()]))
-        all_runs = [*self.rows("Runs", METHOD), *((title, *run) for run in runs.items())]
-        self._replace_rows(METHOD, "Runs", [*{(row[0], row[1]): row for row in all_runs}.values()])
-        self.derive()
+        head = self._find(RESULTS, title, r"\|.*\n\|.*\n")[1]
+        self._write_table(title, head, [*merged.values()], {**self.runs(title), **runs})
 
     def replace_pictures(self, title: str, pictures: Mapping[str, tuple[str, bytes]]) -> None:
         """Write pictures, each a description and an SVG by its path below bench/, and show them in the section `title`."""
@@ -78,6 +74,10 @@ class Manual:
     def rows(self, title: str, file: str = RESULTS) -> list[Row]:
         """Return the cells of a section's table, without its header."""
         return _cells(self._find(file, title, TABLE)[1])
+
+    def runs(self, title: str) -> dict[str, str]:
+        """Return the runs behind a section's table, by part."""
+        return provenance.parse(self._find(RESULTS, title, TABLE_WITH_RUNS)[1])
 
     def derive(self) -> None:
         """Write the list of missed goals, the tables of the page for users, and the figures of the READMEs."""
@@ -96,9 +96,10 @@ class Manual:
             path = self.root / name
             path.write_text(headlines.updated(path.read_text("utf-8"), tables), "utf-8")
 
-    def _replace_rows(self, file: str, title: str, rows: Sequence[Row]) -> None:
-        head = self._find(file, title, r"\|.*\n\|.*\n")[1]
-        self._replace(file, title, TABLE, head + "".join(map(_line, rows)))
+    def _write_table(self, title: str, head: str, rows: list[Row], runs: Mapping[str, str]) -> None:
+        body = "".join(map(_line, _without_minor_rows(rows)))
+        self._replace(RESULTS, title, TABLE_WITH_RUNS, head + body + provenance.markdown(runs))
+        self.derive()
 
     def _replace(self, file: str, title: str, pattern: str, new: str) -> None:
         found = self._find(file, title, pattern)

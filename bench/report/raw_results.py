@@ -15,7 +15,7 @@ from bench.report.table import Outcome, Outcomes
 
 @dataclass(frozen=True)
 class Result:
-    """The outcomes of a part, how long it took, and its entry for the table "Runs"."""
+    """The outcomes of a part, how long it took, and the description of its run."""
 
     part: str
     outcomes: Outcomes

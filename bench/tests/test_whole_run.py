@@ -10,7 +10,7 @@ import pytest
 from bench import whole_run
 from bench.harness.requirements import NotRun
 from bench.report import board_table, document
-from bench.report.document import METHOD, Manual
+from bench.report.document import Manual
 from bench.report.raw_results import RawResults
 from bench.report.table import OURS, Outcome, Outcomes
 
@@ -86,7 +86,7 @@ def test_results_of_an_earlier_commit_count_only_with_since_and_keep_their_run(
     monkeypatch.setattr(whole_run, "version_of", lambda *_, **__: "second")
     monkeypatch.setattr(whole_run, "commits_since", lambda *_: ["first"])
     whole_run.main(["--since", "first", "--only", "console/b"])
-    assert [row[1:] for row in real_manual.rows("Runs", METHOD) if row[0] == "Console"] == [["all", "Monday"], ["`b`", "Friday"]]
+    assert real_manual.runs("Console") == {"all": "Monday", "`b`": "Friday"}
     whole_run.main([])
     assert machine.measured == ["a", "b", "c", "b", "a", "c"]
 
@@ -105,4 +105,4 @@ def test_real_page_has_a_place_for_every_table_and_no_table_that_is_not_measured
     real_manual.replace_pictures(whole_run.PLOTS, {})
     lines = (real_manual.root / document.RESULTS).read_text("utf-8").splitlines()
     assert sum(line.startswith(("|", "Not measured")) for line in lines) == 2 * len(titles)
-    assert [row[0] for row in real_manual.rows("Runs", METHOD)] == titles
+    assert [line for line in lines if line.startswith("- Run of")] == ["- Run of all rows: Monday"] * len(titles)

@@ -1,6 +1,6 @@
 """Tests how benchmark results are written into the documentation, on small pages and on copies of the real ones.
 
-`RESULTS` is the page with a table of results in each section. `METHOD` is the page whose "Runs" table says when and how each of
+`RESULTS` is the page with a table of results in each section. A list below each table says when and how each of
 those rows was measured. An input row is (metric, median, range, bound, verdict), or in a comparison with Apache Kafka (metric,
 ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
 """
@@ -10,24 +10,23 @@ from pathlib import Path
 
 import pytest
 
-from bench.report import table
+from bench.broker import comparison
+from bench.report import document, table
 from bench.report.board_table import HEADER
-from bench.report.document import FILES, METHOD, RESULTS, ROOT, Manual
+from bench.report.document import FILES, RESULTS, ROOT, Manual
 
-RUNS = "## Runs\n\n| table | rows | run |\n|---|---|---|\n"
 # The text of the test's results page before and after the table of the section "One".
 BEFORE = "# Title\n\n## Text only\n\n## One\n\nHow.\n\n"
-AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n\n## New\n\nHow.\n\n"
+AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n\n- Run of all rows: May\n\n## New\n\nHow.\n\n"
 NEW, MISSED_GOALS = "Not measured yet, except\nby hand.\n", "\n## Missed goals\n\n"
 FRIDAY = {"all": "Friday"}
 
 
 @pytest.fixture
 def manual(real_manual: Manual) -> Manual:
-    """Return a manual with two small pages."""
-    first = "| metric | measured | goal |\n|---|---:|---|\n| a | 1 | ≤5 |\n| b | 2 |  |\n"
+    """Return a manual with a small page of results."""
+    first = "| metric | measured | goal |\n|---|---:|---|\n| a | 1 | ≤5 |\n| b | 2 |  |\n\n- Run of all rows: June\n"
     (real_manual.root / RESULTS).write_text(f"{BEFORE}{first}{AFTER}{NEW}{MISSED_GOALS}- None.\n", "utf-8")
-    (real_manual.root / METHOD).write_text(f"{RUNS}| Two | all | May |\n| One | `b` | June |\n", "utf-8")
     return real_manual
 
 
@@ -35,26 +34,46 @@ def text(root: Path, name: str = RESULTS) -> str:
     return (root / name).read_text("utf-8")
 
 
-def written_rows(manual: Manual) -> list[str]:
-    """Return the rows of the section "One". If any other section has changed, the result includes that too."""
+def written_lines(manual: Manual) -> list[str]:
+    """Return the rows and runs of the section "One". If any other section has changed, the result includes that too."""
     return text(manual.root).partition(MISSED_GOALS)[0].removeprefix(BEFORE).removesuffix(AFTER + NEW).splitlines()[2:]
 
 
+def written_rows(manual: Manual) -> list[str]:
+    return [line for line in written_lines(manual) if line and not line.startswith("- Run of")]
+
+
 def written_runs(manual: Manual) -> list[str]:
-    return text(manual.root, METHOD).removeprefix(RUNS).splitlines()
+    return [line for line in written_lines(manual) if line.startswith("- Run of")]
 
 
 def test_update_replaces_or_appends_only_the_measured_rows_and_their_runs(manual: Manual) -> None:
     for runs in ({"`a`": "Monday", "`c`": "Monday"}, {"`a`": "Friday, once"}):
         manual.update_rows("One", [("a", "7", "6 to 8", "must be <= 5", "MISSED"), ("c", "8", "-", "", "")], runs)
     assert written_rows(manual) == ["| a | 7 (6 to 8) | ≤5 **missed** |", "| b | 2 |  |", "| c | 8 |  |"]
-    assert written_runs(manual)[1:] == ["| One | `b` | June |", "| One | `a` | Friday, once |", "| One | `c` | Monday |"]
+    assert written_runs(manual) == ["- Run of `a`: Friday, once", "- Run of `c`: Monday", "- Run of the other rows: June"]
+
+
+def test_parts_of_one_run_share_a_line_and_a_replaced_run_leaves_none(manual: Manual) -> None:
+    manual.update_rows("One", [], {"`a`": "Monday"})
+    manual.update_rows("One", [], {"`a`": "Friday", "`b`": "Friday"})
+    assert written_runs(manual) == ["- Run of `a`, `b`: Friday", "- Run of the other rows: June"]
+
+
+def test_update_keeps_the_run_of_a_measurement_that_gave_no_figure(real_manual: Manual, monkeypatch: pytest.MonkeyPatch) -> None:
+    results = {"memory": {table.OURS: table.Outcome([{"a": 1}])}, "start": {table.OURS: table.Outcome(failures=["no port"])}}
+    monkeypatch.setattr(comparison, "measure", lambda *_: results.items())
+    monkeypatch.setattr(document, "Manual", lambda: real_manual)
+    monkeypatch.setattr(document, "circumstances", lambda: "Friday")
+    comparison.main(["--only", "memory", "start", "--update"])
+    assert [part for part, run in real_manual.runs("One broker").items() if run.startswith("Friday")] == ["`memory`"]
 
 
 def test_full_run_replaces_all_rows_and_earlier_runs_of_its_section(manual: Manual) -> None:
+    manual.update_rows("One", [], {"`b`": "Monday"})
     manual.replace_table("One", HEADER, [("c", "8", "-", "", "")], FRIDAY)
     assert written_rows(manual) == ["| c | 8 |  |"]
-    assert written_runs(manual) == ["| Two | all | May |", "| One | all | Friday |"]
+    assert written_runs(manual) == ["- Run of all rows: Friday"]
 
 
 def test_comparison_keeps_the_spread_of_the_ratio_or_else_of_our_value(manual: Manual) -> None:
@@ -88,7 +107,7 @@ def test_section_without_a_table_raises_instead_of_changing_the_next_section(man
 def test_first_run_replaces_the_note_of_its_section_by_a_table(manual: Manual) -> None:
     manual.replace_table("New", table.HEADER, [("a", "4", "2", "2", "", "")], FRIDAY)
     header = "| metric | ours | Apache Kafka | ratio | goal |\n|---|---:|---:|---:|---|\n"
-    assert f"{AFTER}{header}| a | 4 | 2 | 2 |  |\n{MISSED_GOALS}" in text(manual.root)
+    assert f"{AFTER}{header}| a | 4 | 2 | 2 |  |\n\n- Run of all rows: Friday\n{MISSED_GOALS}" in text(manual.root)
 
 
 def test_pictures_replace_the_note_and_then_earlier_pictures(manual: Manual) -> None:
