@@ -2,6 +2,7 @@
 
 `surface` pins the documented API with its signatures. This list is wider and shallower: every module, the public names that it
 defines or re-exports, and the public members and fields of its classes, so that a move or a rename cannot forget its alias.
+A new list leaves out the broker's internal modules. Those that an existing list has are still checked.
 
 `./board release` runs `names.py CHECKOUT PYTHON`, which prints the list of a release.
 """
@@ -44,6 +45,13 @@ def reexported_in(body: list[ast.stmt]) -> Iterator[str]:
             yield from (imported.name for imported in node.names if imported.asname == imported.name)
 
 
+def is_recorded(parts: list[str]) -> bool:
+    """Return whether a release records the module with this path. docs/upgrading.md promises only `testing` of the broker."""
+    is_private = any(part.startswith("_") or part == "migrations" for part in parts)
+    is_inside_broker = parts[0] == "tinykraft" and parts[1:2] != ["testing"]
+    return not (is_private or is_inside_broker)
+
+
 def names_in(checkout: Path) -> dict[str, Names]:
     """Read the names from the source, by the process that imports them."""
     found: dict[str, Names] = {}
@@ -51,7 +59,7 @@ def names_in(checkout: Path) -> dict[str, Names]:
         process = source.parent.name if source.parent.parent.name == "services" else LIBRARIES
         for path in sorted(source.rglob("*.py")):
             parts = [part for part in path.relative_to(source).with_suffix("").parts if part != "__init__"]
-            if not any(part.startswith("_") or part == "migrations" for part in parts):
+            if is_recorded(parts):
                 body = ast.parse(path.read_text("utf-8")).body
                 names = {*defined_in(body), *reexported_in(body)} - {"log", "T"}
                 public = sorted(name for name in names if not name.startswith("_") and "._" not in name)

@@ -36,6 +36,19 @@ def test_a_list_has_reexported_names_and_fields_without_defaults(tmp_path):
     assert names_in(tmp_path) == {LIBRARIES: {"shop": ["Cart", "Order", "Order.total", "Price"]}}
 
 
+def test_a_new_list_leaves_out_the_internal_modules_of_the_broker(tmp_path):
+    promised = {"pytest_tinykraft", "tinykraft.testing", "tinykraft.testing.cluster", "tinykraft_wire.record"}
+    for module in (*promised, "tinykraft.core", "tinykraft.log.segment"):
+        package = tmp_path.joinpath("broker/src", *module.split("."))
+        package.mkdir(parents=True, exist_ok=True)
+        (package / "__init__.py").write_text("LIMIT = 1\n")
+    assert names_in(tmp_path) == {LIBRARIES: {module: ["LIMIT"] for module in promised}}
+
+
+def test_the_internal_names_in_existing_lists_stay_checked():
+    assert "Segment" in RELEASED[LIBRARIES]["tinykraft.log.segment"]
+
+
 def test_the_source_imports_no_former_path():
     texts = {path: path.read_text("utf-8") for path in SOURCES}
     former = {
