@@ -8,6 +8,11 @@ import subprocess
 import sys
 
 import pytest
+from board_cli.clients import records
+from board_cli.compose import generator
+from board_cli.processes import child, parenthood
+from board_cli.upkeep import republishing
+from board_cli.upkeep.purging import reading
 from suites import SUITES
 
 pytestmark = pytest.mark.full
@@ -35,3 +40,11 @@ def test_the_containers_of_an_older_compose_file_reach_their_program(tmp_path):
 
 def test_suite_can_be_selected_by_its_former_name():
     assert [suite.path for suite in SUITES if "demo" in suite.words] == ["cli/tests"]
+
+
+def test_retired_and_formerly_reexported_names_keep_their_values():
+    assert (republishing.ACCEPT_SECONDS, republishing.SILENCE_SECONDS) == (5, 3600)
+    assert generator.ROLES_FILE.is_file()
+    assert (child.die_with_parent, child.PR_SET_PDEATHSIG) == (parenthood.die_with_parent, parenthood.PR_SET_PDEATHSIG)
+    for name in ("POLL_SECONDS", "QUEUE_KILOBYTES", "TIMEOUT_SECONDS"):
+        assert getattr(reading, name) == getattr(records, name)

@@ -131,6 +131,8 @@ ALIASES = {
     "tinykraft.transaction.ports:Figures": "tinykraft.transaction.ports:TransactionMetrics",
     # Moved to another module, or retired.
     "tinykraft.log.reader:TimestampOffset": "tinykraft.log.time_search:TimestampOffset",
+    "tinykraft.log.record_scan:INT_BYTES": "tinykraft._retired:INT_BYTES",
+    "tinykraft.log.record_scan:LONG_BYTES": "tinykraft._retired:LONG_BYTES",
     "tinykraft.replication.lull:Lull": "tinykraft._retired:Lull",
     "tinykraft.replication.lull:QUIET_AFTER_MS": "tinykraft.replication.idle:IDLE_AFTER_MS",
     "tinykraft.cli.acl_options": "tinykraft.cli.commands.settings.acl_options",
@@ -235,6 +237,7 @@ ALIASES = {
     "tinykraft.log.producer_recovery:rebuild_aborted": "tinykraft._retired:rebuild_aborted",
     "tinykraft.log.producer_recovery:recall_unreplicated": "tinykraft._retired:recall_unreplicated",
     "tinykraft.log.retention:LATE_SHARE_MAX": "tinykraft._retired:LATE_SHARE_MAX",
+    "tinykraft.log.validation:check_ahead": "tinykraft._retired:check_ahead",
     "tinykraft.log.recovery:RECALLED_OFFSETS": "tinykraft.log.producer_recovery:RECALLED_OFFSETS",
     "tinykraft.log.recovery:drop_snapshot": "tinykraft.log.producer_recovery:drop_snapshot",
     "tinykraft.log.recovery:drop_snapshots_before": "tinykraft.log.producer_recovery:drop_snapshots_before",

@@ -19,6 +19,7 @@ from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.producer_recovery import rebuild_aborted_in_steps, recall_unreplicated_in_steps
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.segment import Segment
+from tinykraft.log.validation import CheckedBatch, ValidationRules, check_in_steps, only_batch
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
@@ -43,6 +44,7 @@ PRODUCER_EXPIRATION_CHECK_MS = 600_000  # The default of producer.id.expiration.
 LATE_SHARE_MAX = 0.05  # The share of retention.ms by which a segment was kept longer, to save reading it.
 CONNECTIONS = (Connection, MetricsConnection)  # The protocols in which a bug affects only one client.
 BYTES_PER_RECORD = 8192  # For `paced`, this many bytes count as one record.
+INT_BYTES, LONG_BYTES = 5, 10  # The longest varints of 32 and of 64 bits.
 Appended = tuple[Partition, AppendInfo]  # Where a batch was appended.
 
 
@@ -113,3 +115,13 @@ def paced(records: Iterable[Record]) -> Iterator[tuple[Record, bool]]:
         yield record, cost >= RECORDS_PER_STEP
         if cost >= RECORDS_PER_STEP:
             cost = 0
+
+
+def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch]:
+    """Do as `check_in_steps`, but return a copy of a batch that can be stored as it is."""
+    checked = yield from check_in_steps(buffer, rules, now_ms)
+    if checked is None:
+        header, batch = only_batch(buffer)
+        checked = CheckedBatch(batch)
+        checked.sent_codec = header.codec
+    return checked

@@ -1,18 +1,19 @@
 """Maps former names of this package to their current ones, so that old imports and calls keep working (`tinykraft_wire.aliases`).
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
-`upkeep.purging.task.completing_waiting_tasks` is also kept only for released programs.
-So are `ACCEPT_SECONDS` and `SILENCE_SECONDS` in `upkeep.republishing`.
+Also kept only for released programs: the defaults with which `commands` read their newer options, and the default of `--brokers`
+as a number (`deployment.broker_count`).
 """
 
 ALIASES = {
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
     "board_cli.commands.restore:COMPOSE_COMMAND": "board_cli.deployment.containerized:COMPOSE_RESTORE",
+    "board_cli.compose.generator:ROLES_FILE": "board_cli._retired:ROLES_FILE",
     "board_cli.compose.generator:write": "board_cli.compose.listings:update",
-    "board_cli.deployment.containers:is_inside": "board_cli.deployment._retired:is_inside",
-    "board_cli.deployment.containers:piped_command": "board_cli.deployment._retired:piped_command",
-    "board_cli.deployment.containers:require_offered": "board_cli.deployment._retired:require_offered",
-    "board_cli.deployment.containers:require_up": "board_cli.deployment._retired:require_up",
+    "board_cli.deployment.containers:is_inside": "board_cli._retired:is_inside",
+    "board_cli.deployment.containers:piped_command": "board_cli._retired:piped_command",
+    "board_cli.deployment.containers:require_offered": "board_cli._retired:require_offered",
+    "board_cli.deployment.containers:require_up": "board_cli._retired:require_up",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
     "board_cli.drills.records:has_open": "board_cli.drills.processes:has_open",
@@ -23,6 +24,8 @@ ALIASES = {
     "board_cli.drills.view:ClusterView.poll_until(so)": "predicate",
     "board_cli.drills.view:ClusterView.tell_changes": "report_changes",
     "board_cli.drills.view:has_left": "board_cli.drills.view:has_left_isr",
+    "board_cli.processes.child:PR_SET_PDEATHSIG": "board_cli.processes.parenthood:PR_SET_PDEATHSIG",
+    "board_cli.processes.child:die_with_parent": "board_cli.processes.parenthood:die_with_parent",
     "board_cli.drills.view:has_left_isr(look)": "snapshot",
     "board_cli.drills.view:lag_of(look)": "snapshot",
     "board_cli.processes.fork_server:ORDER_BYTES_MAX": "board_cli.processes.fork_server:REQUEST_BYTES_MAX",
@@ -44,11 +47,17 @@ ALIASES = {
     "board_cli.supervisor.nightly_backups:PATTERN": "board_cli.upkeep.backups.retention:PATTERN",
     "board_cli.upkeep.backups.databases:COMPOSE_REMEDIES": "board_cli.deployment.containerized:COMPOSE_REMEDIES",
     "board_cli.upkeep.backups.databases:KUBERNETES_REMEDIES": "board_cli.deployment.containerized:KUBERNETES_REMEDIES",
-    "board_cli.upkeep.backups.places:key_directories": "board_cli.deployment._retired:key_directories",
-    "board_cli.upkeep.backups.places:layout_of": "board_cli.deployment._retired:layout_of",
+    "board_cli.upkeep.backups.places:key_directories": "board_cli._retired:key_directories",
+    "board_cli.upkeep.backups.places:layout_of": "board_cli._retired:layout_of",
     "board_cli.upkeep.backups.places:sync": "board_cli.files:sync",
-    "board_cli.upkeep.purging.files:broker_directories": "board_cli.deployment._retired:broker_directories",
-    "board_cli.upkeep.uploads:bucket_of": "board_cli.deployment._retired:bucket_of",
+    "board_cli.upkeep.purging.files:broker_directories": "board_cli._retired:broker_directories",
+    "board_cli.upkeep.purging.reading:POLL_SECONDS": "board_cli.clients.records:POLL_SECONDS",
+    "board_cli.upkeep.purging.reading:QUEUE_KILOBYTES": "board_cli.clients.records:QUEUE_KILOBYTES",
+    "board_cli.upkeep.purging.reading:TIMEOUT_SECONDS": "board_cli.clients.records:TIMEOUT_SECONDS",
+    "board_cli.upkeep.purging.task:completing_waiting_tasks": "board_cli._retired:completing_waiting_tasks",
+    "board_cli.upkeep.republishing:ACCEPT_SECONDS": "board_cli._retired:ACCEPT_SECONDS",
+    "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
+    "board_cli.upkeep.uploads:bucket_of": "board_cli._retired:bucket_of",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

@@ -65,7 +65,7 @@ ALIASES = {  # Former path -> current path, as "module" or "module:name". `insta
     "demo.groups:LOOKS_WITHOUT_LAG": "board_cli.clients.groups:SNAPSHOTS_WITHOUT_LAG",
     "demo.http_server:Answer": "board_cli.supervisor.http_server:Response",
     "demo.prepare:KEPT": "board_cli.startup.prepare:RETENTION_SETTINGS",
-    "demo.purging.task:held": "board_cli.upkeep.purging.task:completing_waiting_tasks",
+    "demo.purging.task:held": "board_cli._retired:completing_waiting_tasks",
     "demo.purging.task:TAKE_SECONDS": "board_cli.upkeep.purging.task:TIMEOUT_SECONDS",
     "demo.purging.timer:LOOK_SECONDS": "board_cli.supervisor.purge_timer:POLL_SECONDS",
     "demo.securing.choice:remember": "board_cli.securing.choice:store",

@@ -37,7 +37,7 @@ def test_permission_errors_say_who_may_do_the_action() -> None:
         (partial(writers.articles_by, writer_id=7, before_id=None, limit=1), everything),
         (partial(writers.likes_by, writer_id=7, before_id=None, limit=1), everything),
         (partial(writers.articles_remove, writer_id=7, reason="why"), everything),
-        (partial(writers.likes_remove, writer_id=7, reason="why"), everything),
+        (partial(writers.likes_withdraw, writer_id=7, reason="why"), everything),
     ]:
         with pytest.raises((PermissionDenied, exceptions.PermissionDenied)) as refusal:
             action(by=OTHER)

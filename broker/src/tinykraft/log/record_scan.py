@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
 SCANNED_PER_STEP = 1000  # This many records, or record headers, take the interpreter about a millisecond.
 LISTED_PER_STEP = 400  # Fewer if they are listed, because the caller then works on each.
-INT_BYTES, LONG_BYTES = 5, 10  # The longest varints of 32 and of 64 bits.
 TIMESTAMP_MIN = -(2**63)
 TIMESTAMP_MAX = 2**63 - 1
 

@@ -20,7 +20,6 @@ FILE = ROOT / "docker-compose.yml"
 SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BASE_FILE = ROOT / "deploy/compose/base.yml"
 DETAILS_FILE = ROOT / "deploy/compose/services.yml"
-ROLES_FILE = ROOT / "deploy/compose/roles.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit in its images' names and before its ports.

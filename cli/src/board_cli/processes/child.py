@@ -18,7 +18,6 @@ from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.processes.launching import Fork, Process, launch
 from board_cli.processes.liveness import LivenessProbe
-from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - re-exported for compatibility
 
 READY_PROBE_TIMEOUT_SECONDS = 2.0
 STACK_DUMP_SECONDS = 1.0

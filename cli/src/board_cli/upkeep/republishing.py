@@ -27,9 +27,6 @@ from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
-# Only released programs use these two timeouts.
-ACCEPT_SECONDS = 5.0
-SILENCE_SECONDS = 3600.0
 # The values of a republish's "fault" (how the database and the log disagreed) that mean that acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
 Check = Callable[[], None]  # This is called repeatedly while a command runs, and may raise an exception to end the command.

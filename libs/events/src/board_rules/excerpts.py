@@ -16,7 +16,6 @@ LENGTH_MAX = 200
 # reply to a quotation and the end of a strike-through may be anywhere.
 READ_MAX = 4 * LENGTH_MAX
 NEEDS_REST = (">", "~~")
-SEQUENCE_MAX = 16  # The most code points in one emoji. Unused here; it is kept for importers.
 WORD_MAX = 40  # A longer run without white space may be a sentence, in a script that has no spaces.
 NUMBER_WORDS_MAX = 6  # A number may be several words, as in "+82 10 1234 5678".
 ELLIPSIS, LINE_BREAK = "…", " ¶ "

@@ -2,7 +2,7 @@
 
 A key is `module`, `module:name` or `module:Class.attribute`. The rows that lead to `board_rules` need the distribution
 `board-events`, which every service has. A moved module keeps its logger's name, since users' settings and queries may name it.
-`runtime.worker_commands` is also kept only for released programs.
+The modules `aliases` and `runtime.worker_commands` are also kept only for released programs.
 """
 
 ALIASES = {
@@ -80,6 +80,9 @@ ALIASES = {
     "servicekit.parsing:REMEMBERED": "servicekit.rest.parsing:CACHE_SIZE",
     "servicekit.parsing:REMEMBERED_LENGTH": "servicekit.rest.parsing:CACHED_LENGTH_MAX",
     "servicekit.republishing.examining:PATIENCE_SECONDS": "servicekit.upkeep.republishing.examining:RETRY_TIMEOUT_SECONDS",
+    "servicekit.rest.pagination:decode_cursor": "servicekit._retired:decode_cursor",
+    "servicekit.rest.pagination:encode_cursor": "servicekit._retired:encode_cursor",
+    "servicekit.rest.pagination:page_size": "servicekit._retired:page_size",
     "servicekit.rest.public_routes:PLACEHOLDERS": "servicekit.rest.route_syntax:PLACEHOLDERS",
     "servicekit.rest.public_routes:expression": "servicekit.rest.route_syntax:expression",
     "servicekit.revocations:SILENCE_SECONDS": "servicekit.rest.revocations:REFRESH_SECONDS",

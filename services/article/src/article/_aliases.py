@@ -1,4 +1,7 @@
-"""Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`)."""
+"""Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`).
+
+The attribute `of_polls` of the views in `api.writers` is also kept only for released programs.
+"""
 
 ALIASES = {
     "article.audiences_api": "article.api.audiences",
@@ -48,4 +51,5 @@ ALIASES = {
     "article.api:HiddenView": "article.api.moderation:HiddenView",
     "article.api:HideInput": "board_rules.decisions.api:HideInput",
     "article.services:article_hide": "article.moderation:article_hide",
+    "article.writers:likes_remove": "article._retired:likes_remove",
 }

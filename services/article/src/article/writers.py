@@ -66,13 +66,8 @@ def articles_hand_over(*, author_id: int, writer_id: int, by: Caller, by_service
     return len(batch), articles.count()
 
 
-def likes_remove(*, writer_id: int, by: Caller, reason: str, of_polls: bool = False) -> tuple[int, int]:
-    """Remove a batch of likes, on hidden articles too. Returns how many were removed, and how many remain.
-
-    `of_polls` is for released programs, and calls `votes_remove` instead.
-    """
-    if of_polls:
-        return votes_remove(writer_id=writer_id, by=by, reason=reason)
+def likes_withdraw(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
+    """Remove a batch of likes, on hidden articles too. Returns how many were removed, and how many remain."""
     _require_access(writer_id, by)
     decision = log.draft("remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
     likes = Like.objects.filter(user_id=writer_id)

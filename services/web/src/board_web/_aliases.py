@@ -1,8 +1,8 @@
 """Maps the former names in this package to today's, so that old imports keep working. `tinykraft_wire.aliases` applies it.
 
 A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
-Also kept only for released programs: `learn.state.Gate.MEMBER`, `pages.templatetags.menu`, `gateway.upstream.CHUNK_BYTES`,
-`pages.views.lists.LIKE_POINTS` and `COMMENT_POINTS`, and `pages.views.articles.PAGES_SEARCHED_MAX`.
+Also kept only for released programs: `learn.state.Gate.MEMBER`, the module `pages.templatetags.menu`, and the fields `key`,
+`value` and `headers` of `console.contents.Entry`.
 """
 
 ALIASES = {
@@ -158,6 +158,7 @@ ALIASES = {
     "board_web.counting.valkey:tell": "board_web.counting.valkey:publish_counts",
     "board_web.counting.writing:NOTE_KEPT": "board_web.counting.writing:BATCH_RETENTION",
     "board_web.discovery.documents:answer": "board_web.discovery.documents:xml_response",
+    "board_web.gateway.upstream:CHUNK_BYTES": "board_web._retired:CHUNK_BYTES",
     "board_web.learn.state:State.__init__(look)": "snapshot",
     "board_web.learn.state:State.look": "snapshot",
     "board_web.live.badges:Badges.hear": "apply",
@@ -195,8 +196,11 @@ ALIASES = {
     "board_web.pages.templatetags.board:REMEMBERED": "board_web.pages.templatetags.board:CACHE_ENTRIES",
     "board_web.pages.templatetags.board:REMEMBERED_BYTES": "board_web.pages.templatetags.board:CACHE_BYTES",
     "board_web.pages.templatetags.sharing:REMEMBERED_BYTES": "board_web.pages.templatetags.sharing:CACHE_BYTES",
+    "board_web.pages.views.articles:PAGES_SEARCHED_MAX": "board_web._retired:PAGES_SEARCHED_MAX",
     "board_web.pages.views.articles:PREVIEW": "board_web.pages.composing:PREVIEW",
     "board_web.pages.views.articles:preview_of": "board_web.pages.composing:preview_of",
+    "board_web.pages.views.lists:COMMENT_POINTS": "board_web._retired:COMMENT_POINTS",
+    "board_web.pages.views.lists:LIKE_POINTS": "board_web._retired:LIKE_POINTS",
     "board_web.pages.views.lists:NUMBERED_PAGES": "board_web.pages.paging:NUMBERED_PAGES",
     "board_web.personal.account_eraser:AccountEraser.clear_due": "erase_due",
     "board_web.personal.account_eraser:Clearer": "board_web.personal.account_eraser:AccountEraser",

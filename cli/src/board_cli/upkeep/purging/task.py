@@ -4,8 +4,7 @@ Earlier releases sent a task for each purge, and may have left one waiting. Toda
 due, so no task is sent and the queue is never created.
 """
 
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 
 from tinykraft_celery.admin import Queue
 from tinykraft_celery.cluster import Cluster
@@ -19,13 +18,6 @@ from board_cli.deployment.layout import Layout
 QUEUE, TASK = "purge", "demo.purge"
 TIMEOUT_SECONDS = 15.0
 UNUSABLE = (TransportError,)  # A queue that cannot be used does not make a purge fail.
-
-
-@contextmanager
-def completing_waiting_tasks(layout: Layout) -> Iterator[None]:
-    """Call `drop_waiting_tasks` after the block, unless it raises. Only programs for earlier releases use this."""
-    yield
-    drop_waiting_tasks(layout)
 
 
 def drop_waiting_tasks(layout: Layout) -> None:

@@ -7,7 +7,6 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
-from django.http import QueryDict
 from drf_spectacular.drainage import set_override
 from rest_framework import serializers
 
@@ -60,21 +59,3 @@ def page(found: Sequence[T], size: int, position: Callable[[T], str]) -> tuple[S
 
 def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
     return {"items": items, "next_cursor": next_cursor}
-
-
-# An older interface, for views that read their query by hand. New views use `PageQuery` and `CursorField`.
-
-
-def page_size(query: QueryDict) -> int:
-    """Return the parameter `page_size` or its default. Raises ValidationError if it is invalid."""
-    return int(PageQuery().run_validation(query.dict())["page_size"])
-
-
-def encode_cursor(position: str) -> str:
-    """Return the cursor for a position, which is the position itself."""
-    return position
-
-
-def decode_cursor(query: QueryDict) -> str | None:
-    """Return the position in the parameter `cursor`, or None for the first page."""
-    return query.get("cursor") or None

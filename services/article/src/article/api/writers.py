@@ -87,7 +87,8 @@ class LikesView(APIView):
     def delete(self, request: Request, writer_id: int) -> Response:
         """Remove a batch of a person's likes. For that person and staff."""
         query = query_of(request, ReasonInput)
-        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), of_polls=self.of_polls, **query)
+        remove = writers.votes_remove if self.of_polls else writers.likes_withdraw
+        removed, remaining = remove(writer_id=writer_id, by=caller_of(request), **query)
         return Response({"removed": removed, "remaining": remaining})
 
 

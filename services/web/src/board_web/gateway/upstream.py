@@ -22,7 +22,6 @@ QUEUE_SECONDS = 5.0  # How long a request may wait for a connection.
 CONNECT_SECONDS = 2.0
 DEADLINE_SECONDS = 15.0  # The limit for the wait, the connection and the whole response together.
 RESPONSE_BYTES_MAX = 32 << 20
-CHUNK_BYTES = 64 << 10  # Only released programs use this.
 ATTEMPTS = 2  # A connection fails when a replica stops, and the next one reaches another replica.
 
 

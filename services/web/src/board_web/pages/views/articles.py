@@ -45,7 +45,6 @@ from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100  # The page size of a thread.
 PARTICIPANTS_MAX = 16
-PAGES_SEARCHED_MAX = 10  # Unused here; it is kept for importers.
 
 
 @require_safe

@@ -49,7 +49,6 @@ HOME_SORTS = {sort: SORTS[sort] for sort in (board.NEWEST, "active")}
 PERSON_ROWS = 20
 HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
-LIKE_POINTS, COMMENT_POINTS = 3, 2  # Only for released programs. The score is defined in `popular.scoring`.
 NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 
 

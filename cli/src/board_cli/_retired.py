@@ -1,10 +1,17 @@
-"""Functions that only released programs call, through `board_cli._aliases`. Our own code uses `Deployment`."""
+"""Released names that this package itself does not use. `_aliases` keeps them at their former paths."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from board_cli.deployment.containerized import ComposeDeployment, ContainerDeployment
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
+from board_cli.services import ROOT
+from board_cli.upkeep.purging.task import drop_waiting_tasks
+
+ROLES_FILE = ROOT / "deploy/compose/roles.yml"
+ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0  # The timeouts for a purge's step that ran in a worker.
 
 
 def is_inside() -> bool:
@@ -43,3 +50,10 @@ def _container_deployment() -> ContainerDeployment:
     """Outside a container, the functions that use this assume Docker Compose."""
     current = deployment()
     return current if isinstance(current, ContainerDeployment) else ComposeDeployment()
+
+
+@contextmanager
+def completing_waiting_tasks(layout: Layout) -> Iterator[None]:
+    """Call `drop_waiting_tasks` after the block, unless it raises."""
+    yield
+    drop_waiting_tasks(layout)

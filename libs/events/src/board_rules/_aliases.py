@@ -1,0 +1,5 @@
+"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+
+ALIASES = {
+    "board_rules.excerpts:SEQUENCE_MAX": "board_rules._retired:SEQUENCE_MAX",
+}
