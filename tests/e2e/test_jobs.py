@@ -24,7 +24,7 @@ from servicekit.outbox import changes
 from servicekit.rest import service_key
 from waiting import wait_until
 
-COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
+README = Path(__file__).resolve().parents[2] / "services/read-view/README.md"
 # It sets a like count to 99.
 CORRUPTING_COMMAND = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)
 # The first test that asks for a board also starts it, and Apache Kafka.
@@ -66,8 +66,8 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
 
 
 def corrupt_as_documented(board: EmbeddedBoard, article_id: str) -> None:
-    """Corrupt read-view's projection with the command that docs/commands.md shows, on this board's port."""
-    (line,) = CORRUPTING_COMMAND.findall(COMMANDS.read_text())
+    """Corrupt read-view's projection with the command that its README shows, on this board's port."""
+    (line,) = CORRUPTING_COMMAND.findall(README.read_text())
     assert "port=8006" in line
     subprocess.run([sys.executable, "-c", line.replace("8006", str(board.layout.valkey_port)), article_id], check=True)
 

@@ -35,7 +35,7 @@ def helm() -> None:
 @pytest.fixture(scope="session")
 def load_images() -> Callable[..., object]:
     if not (os.environ.get("BOARD_TEST_KUBECONFIG") and os.environ.get("BOARD_TEST_LOAD_IMAGES")):
-        pytest.skip("no Kubernetes: set BOARD_TEST_KUBECONFIG and BOARD_TEST_LOAD_IMAGES; see docs/kubernetes.md")
+        pytest.skip("no Kubernetes: set BOARD_TEST_KUBECONFIG and BOARD_TEST_LOAD_IMAGES; see tests/README.md")
     return lambda *names: run(*shlex.split(os.environ["BOARD_TEST_LOAD_IMAGES"]), *names)
 
 

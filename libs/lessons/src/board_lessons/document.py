@@ -29,12 +29,12 @@ NOT_PROMISED = Text("정해진 답이 없습니다. 컴퓨터마다 다릅니다
 OTHERWISE = Text("다르게 나왔다면:", "If your result differs:")
 SINGLE = Text("`--replicas 1`로 해 보면:", "The same with `--replicas 1`:")
 CODE = Text("코드로 보기:", "In the source code:")
-TOOLS = Text("Kafka 도구로 해 보기(4.2 이상):", "The same with Kafka's own tools (4.2 or newer):")
+TOOLS = Text("Kafka 도구로 해 보기:", "With Kafka's own tools:")
 ONLY_DOCKER = Text(
-    "아래 Kafka 도구 명령에는 Apache Kafka의 bin 폴더가 필요합니다. Compose에서는 각 강의 페이지가 같은 명령을 Docker만으로 "
-    "실행할 수 있는 형태로 보여 줍니다.",
-    "The commands for Kafka's tools below need Apache Kafka's bin directory. Under Compose, each lesson's page shows them in a "
-    "form that needs only Docker.",
+    "아래 Kafka 도구 명령에는 Apache Kafka 4.2 이상의 bin 폴더가 필요합니다. Compose에서는 각 강의 페이지가 같은 명령을 "
+    "Docker만으로 실행할 수 있는 형태로 보여 줍니다.",
+    "The commands for Kafka's tools below need the bin directory of Apache Kafka 4.2 or newer. Under Compose, each lesson's page "
+    "shows them in a form that needs only Docker.",
 )
 OTHERS = Text("다른 훈련", "Other drills")
 
