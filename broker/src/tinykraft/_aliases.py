@@ -236,6 +236,7 @@ ALIASES = {
     "tinykraft.log.partition_log:log": "tinykraft.log.local_log:log",
     "tinykraft.log.producer_recovery:rebuild_aborted": "tinykraft._retired:rebuild_aborted",
     "tinykraft.log.producer_recovery:recall_unreplicated": "tinykraft._retired:recall_unreplicated",
+    "tinykraft.log.producer_snapshot:SUFFIX": "tinykraft.log.file_names:SNAPSHOT",
     "tinykraft.log.retention:LATE_SHARE_MAX": "tinykraft._retired:LATE_SHARE_MAX",
     "tinykraft.log.validation:check_ahead": "tinykraft._retired:check_ahead",
     "tinykraft.log.recovery:RECALLED_OFFSETS": "tinykraft.log.producer_recovery:RECALLED_OFFSETS",

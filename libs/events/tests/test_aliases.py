@@ -9,6 +9,7 @@ from importlib.resources import files
 
 import pytest
 import servicekit.envelope
+from board_rules import excerpts, mentions
 from events import envelope, topics
 from events.catalog import CATALOG
 
@@ -37,3 +38,9 @@ def test_aliases_do_not_hijack_another_projects_events_package(tmp_path) -> None
     program = """import board_events.catalog, board_rules.mentions, events.catalog
 print(board_events.catalog.schema("article.created", 1)["type"], events.catalog.OWNER)"""
     assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True) == "object another project\n"
+
+
+def test_retired_names_of_the_rules_keep_their_meaning() -> None:
+    assert excerpts.SEQUENCE_MAX == 16
+    assert mentions.is_address(mentions.MENTION.search("민지@example.com"))
+    assert not mentions.is_address(mentions.MENTION.search("@minji"))

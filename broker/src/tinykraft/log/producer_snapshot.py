@@ -15,7 +15,6 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP, ProducedBatch, ProducerEntry, ProducerState
 
 VERSION = 1
-SUFFIX = ".snapshot"
 _START = struct.Struct(">hI")  # Version, and the CRC-32C of the rest of the file.
 _COUNT = struct.Struct(">i")  # The number of entries.
 # producer id, epoch, last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of the transaction

@@ -2,4 +2,5 @@
 
 ALIASES = {
     "board_rules.excerpts:SEQUENCE_MAX": "board_rules._retired:SEQUENCE_MAX",
+    "board_rules.mentions:is_address": "board_rules._retired:is_address",
 }

@@ -64,11 +64,6 @@ _HANGUL = re.compile("[가-힣]")
 _DOMAIN = re.compile(r"\.[a-z]{2}")
 
 
-def is_address(found: re.Match[str]) -> bool:
-    """Whether a match of MENTION is the domain of an e-mail address, as in 민지@example.com."""
-    return bool(found["host"]) and found["word"].isascii()
-
-
 def fold(name: str) -> str:
     """Normalize a name for comparison. Phones type curly apostrophes, and İ casefolds to i and a combining dot."""
     return unicodedata.normalize("NFKC", name).casefold().replace("’", "'").replace("i\u0307", "i")

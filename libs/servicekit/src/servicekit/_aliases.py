@@ -99,6 +99,7 @@ ALIASES = {
     "servicekit.outbox.relay:POLL_SECONDS": "servicekit.outbox.relay_pacing:POLL_SECONDS",
     "servicekit.outbox.relay:TABLE_POLL_SECONDS": "servicekit.outbox.relay_pacing:TABLE_POLL_SECONDS",
     "servicekit.consuming.runner:SESSION_TIMEOUT_MS": "servicekit.consuming.group_protocol:CLASSIC_SESSION_TIMEOUT_MS",
+    "servicekit.consuming.runner:TRIES_MAX": "servicekit._retired:TRIES_MAX",
     "servicekit.consuming.store:ProjectionStore.look": "read",
     "servicekit.upkeep.republishing.tables:Said": "servicekit.upkeep.republishing.tables:LoggedPart",
     "servicekit.db.pruning:Pruning.turn": "prune_if_due",

@@ -2,11 +2,13 @@
 
 from django.http import QueryDict
 
-from servicekit.rest.pagination import PageQuery
+TRIES_MAX = 3  # How often a consumer with the default retry policy tries an event.
 
 
 def page_size(query: QueryDict) -> int:
     """Return the parameter `page_size` or its default. Raises ValidationError if it is invalid."""
+    from servicekit.rest.pagination import PageQuery  # noqa: PLC0415 - a consumer may lack the REST framework
+
     return int(PageQuery().run_validation(query.dict())["page_size"])
 
 

@@ -14,6 +14,8 @@ ALIASES = {
     "search.projection:comment_deleted": "search._retired:comment_deleted",
     "search.projection:comment_written": "search._retired:comment_written",
     "search.rebuilding:alone": "search.rebuilding:rebuild_lock",
+    "search.text:SINGULAR_MIN": "search.english:SINGULAR_MIN",
+    "search.text:singular": "search.english:singular",
     "search.selectors:Page.standing": "freshness",
     "search.selectors:Page.__init__(standing)": "freshness",  # A parameter.
     "search.selectors:state_of(standing)": "freshness",

@@ -44,8 +44,6 @@ _DEFAULT_DESCRIPTIONS = ("Picture", "사진")
 # The only ASCII characters in terms, besides letters and digits. All others count as punctuation, and become spaces.
 SYMBOLS = "#$%&+<=@"
 WORD_MAX = 64  # Longer words are truncated.
-SINGULAR_MIN = english.SINGULAR_MIN
-singular = english.singular
 FOLDED_MAX = 20_000  # The most characters that the table FOLDING caches.
 # Accents, Hangul's fillers, and the selectors that choose how an emoji looks.
 _IGNORED = re.compile("[\u0300-\u036f\u115f\u1160\ufe00-\ufe0f]")

@@ -38,7 +38,6 @@ POLL_SECONDS = 0.2
 # After this many seconds without a record, a poll waits until the next report or commit, to save CPU time. A record ends it.
 QUIET_SECONDS = 0.1
 DEFAULT_RETRIES = RetryPolicy()
-TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
 BACK_OFF_SECONDS = (0.1, 0.3, 1.0, 2.0)
 _NOT_STARTED = "it has not started yet"
 
