@@ -1,5 +1,6 @@
 """The events about accounts, on user-topic. The web service stores the accounts and publishes these events.
 
+- `user.created` is published again after a change of the name, with `renamed_at` and a higher version.
 - `user.updated` has the account's state after a decision of staff: whether it is staff, and whether it is suspended. A suspension
   ends at `suspended_until`, without another event.
 - `user.deleted` has a higher version than every other event of the account, and no name. Consumers must forget the name.
@@ -7,7 +8,7 @@
   the decision.
 """
 
-from typing import Annotated, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from servicekit.envelope import EventType
 
@@ -20,11 +21,12 @@ USER, DECISION = "user", "decision"  # The names of the aggregates.
 
 
 class Created(TypedDict):
-    """A new account."""
+    """A new or renamed account."""
 
     user_id: Id
     name: Annotated[str, Rules(min_length=1, max_length=64)]
     created_at: Time
+    renamed_at: NotRequired[Time]
     version: Version
 
 
