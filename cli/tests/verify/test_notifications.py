@@ -70,6 +70,28 @@ def test_follow_and_notice_notifications_are_allowed_once_per_text() -> None:
     assert "expected 1, found 2" in compared(rows) and "is a post for that user" in compared(rows)
 
 
+def test_a_mention_stays_with_a_renamed_member_and_is_not_required_for_the_next_holder_of_the_name() -> None:
+    differences, logged = Differences(), causes()
+    for user, name in (("3", "Other"), ("4", "User3")):
+        data = {"user_id": user, "name": name, "version": 2, "created_at": NOW, "renamed_at": "2999-01-01T00:00:00Z"}
+        logged.take({"type": "user.created", "data": data})
+    rows = right() | {"4": []}
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    del rows["3"][0]  # A mention that is consumed after the change notifies nobody.
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    assert differences.texts == []
+
+
+def test_a_mention_of_a_former_name_is_not_required_for_a_member_with_its_first_word() -> None:
+    differences, logged = Differences(), causes()
+    data = {"user_id": "4", "name": "Other", "version": 2, "created_at": NOW, "renamed_at": NOW}
+    logged.take({"type": "user.created", "data": data})
+    rows = right()
+    rows["4"] = [rows["3"].pop(0)]  # Their name was "user3 보세요".
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    assert differences.texts == []
+
+
 def test_a_post_of_a_blocked_writer_has_no_title() -> None:
     rows = right()
     rows["2"][0] |= {"article_blocked": True, "title": ""}

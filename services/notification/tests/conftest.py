@@ -53,6 +53,10 @@ class Board:
     def join(self, user_id: int, name: str, at: datetime | None = None) -> None:
         self._publish("user.created", user_id, 1, user_id=str(user_id), name=name, created_at=self._time(at)[1], version=1)
 
+    def rename(self, user_id: int, name: str) -> None:
+        joined = next(event for event in self.log if (event.type, event.subject) == ("user.created", str(user_id)))
+        self._publish("user.created", user_id, 2, **joined.data | {"name": name, "renamed_at": self._time(None)[1], "version": 2})
+
     def leave(self, user_id: int) -> None:
         self._publish("user.deleted", user_id, 2, user_id=str(user_id), version=2)
 

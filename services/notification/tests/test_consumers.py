@@ -67,6 +67,16 @@ def test_member_who_takes_a_name_later_is_not_notified_of_older_mentions(board: 
     assert not Notification.objects.exists()
 
 
+def test_renamed_member_keeps_their_mentions_and_gets_only_later_ones_of_the_new_name(board: Any) -> None:
+    before = board.post(MINJI, "@jun")
+    board.post(MINJI, "@kim")
+    board.rename(JUN, "Kim")
+    board.post(MINJI, "@jun")
+    after = board.post(MINJI, "@kim")
+    board.deliver(board.republished(board.log))
+    assert {line["article_id"] for line in board.lines(JUN)} == {before, after}
+
+
 def test_moderation_decisions_notify_the_writer_without_keeping_the_text(board: Any) -> None:
     post = board.post(MINJI, title="비밀 제목")
     comment = board.comment(JUN, post, "비밀 댓글")

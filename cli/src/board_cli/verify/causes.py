@@ -42,12 +42,13 @@ class Text:
 
 @dataclass
 class Causes:
-    """`members` maps user ids to the folded name and the sign-up time. `left` maps deleted accounts to their last version."""
+    """`members` maps user ids to the folded name and when it was taken. `left` maps deleted accounts to their last version."""
 
     texts: dict[Key, Text] = field(default_factory=dict)
     members: dict[str, tuple[str, datetime]] = field(default_factory=dict)
     left: dict[str, int] = field(default_factory=dict)
     decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)  # Keyed by event type and decision id.
+    renamed: set[str] = field(default_factory=set)  # The ids of those who have had another name.
 
     def take(self, event: dict[str, Any]) -> None:
         """Apply one event. Other types are ignored, and so are malformed events, which become dead letters."""
@@ -58,13 +59,19 @@ class Causes:
             elif kind in ("article.decided", "comment.decided"):
                 self.decisions[kind, data["decision_id"]] = data
             elif kind == "user.created" and data["version"] > self.left.get(data["user_id"], 0):
-                self.members[data["user_id"]] = fold(data["name"]), datetime.fromisoformat(data["created_at"])
-                self.left.pop(data["user_id"], None)
+                self._take_member(data)
             elif kind == "user.deleted":
                 self.left[data["user_id"]] = data["version"]
                 self.members.pop(data["user_id"], None)
         except (ValueError, KeyError, TypeError, AttributeError):
             return
+
+    def _take_member(self, data: dict[str, Any]) -> None:
+        named_at = datetime.fromisoformat(data.get("renamed_at", data["created_at"]))
+        self.members[data["user_id"]] = fold(data["name"]), named_at
+        self.left.pop(data["user_id"], None)
+        if "renamed_at" in data:
+            self.renamed.add(data["user_id"])
 
     def _take_text(self, kind: str, version: int, data: dict[str, Any]) -> None:
         text = self.texts.setdefault((kind, data[f"{kind}_id"]), Text(data["article_id"]))

@@ -34,14 +34,20 @@ def people_in(causes: Causes) -> list[str]:
 def compare_notifications(
     causes: Causes, people: Iterable[str], notifications_of: Callable[[str], Iterable[Json]], differences: Differences
 ) -> None:
-    required_counts: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
-    for person, cause in (*_required_by_texts(causes), *_required_by_decisions(causes)):
-        required_counts[person][cause] += 1
+    counts_by_person: dict[str, Counter[Cause]] = {}
+    # `@John Smith` may have notified a member who has another name by now. It then requires no notification for John.
+    sent_to_renamed: set[Cause] = set()
     for person in people:
-        actual_counts = Counter[Cause]()
+        counts_by_person[person] = Counter()
         for item in notifications_of(person):
-            actual_counts[_cause(item)] += 1
+            counts_by_person[person][_cause(item)] += 1
             _compare_item(causes, person, item, differences)
+            if person in causes.renamed and item["kind"] in ("mention", "reply"):
+                sent_to_renamed.add(_cause(item))
+    required_counts: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
+    for person, cause in (*_required_by_texts(causes, sent_to_renamed), *_required_by_decisions(causes)):
+        required_counts[person][cause] += 1
+    for person, actual_counts in counts_by_person.items():
         for cause in sorted(actual_counts.keys() | required_counts[person].keys()):
             count = required_counts[person][cause] or 1  # A notification that is not required may still exist once.
             differences.expect(f"notification, user {person}, how many of {' '.join(cause)}", count, actual_counts[cause])
@@ -65,10 +71,10 @@ def _writer(causes: Causes, key: Key) -> str | None:
     return causes.texts[key].writer_id if key in causes.texts else None
 
 
-def _required_by_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
+def _required_by_texts(causes: Causes, sent_to_renamed: set[Cause]) -> Iterator[tuple[str, Cause]]:
     """Yield the user and cause of each required notification: for the post's writer, the parent's writer, and mentioned users."""
     oldest = datetime.now(UTC) - RETENTION
-    by_name = {name: (user_id, joined_at) for user_id, (name, joined_at) in causes.members.items()}
+    by_name = {name: (user_id, named_at) for user_id, (name, named_at) in causes.members.items()}
     # `@John Smith` need not mean the user John, so a name that is the first word of a longer name requires no notification.
     for first_word in [name.split()[0] for name in by_name if " " in name]:
         by_name.pop(first_word, None)
@@ -76,9 +82,10 @@ def _required_by_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
         if text.created_at is None or text.created_at < oldest or is_imported(key[1]) or not _is_shown(causes, text):
             continue
         recipients = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
-        if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content):
+        has_plain_mentions = text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content)
+        if has_plain_mentions and key not in sent_to_renamed:
             mentions = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
-            recipients |= {user_id for user_id, joined_at in mentions if joined_at <= text.created_at}
+            recipients |= {user_id for user_id, named_at in mentions if named_at <= text.created_at}
         yield from ((user_id, key) for user_id in recipients if user_id and user_id != text.writer_id)
 
 
@@ -122,6 +129,8 @@ def _has_reason(causes: Causes, person: str, text: Text, kind: str) -> bool:
     if kind in ("thread", "post"):  # "thread" is a comment in a followed thread, and "post" a post on a followed board.
         is_post = text is causes.texts[("article", text.article_id)]
         return is_post == (kind == "post")
+    if kind == "mention" and person in causes.renamed:  # A purge erases former names from the log, so any mention passes.
+        return "@" in fold(text.content)
     if kind == "mention":
         return person in causes.members and f"@{causes.members[person][0]}" in fold(text.content)
     if kind == "reply":  # The writer is None if the log no longer has the parent comment; then any user passes.

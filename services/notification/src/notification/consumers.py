@@ -82,7 +82,9 @@ def decided_by_staff(event: Envelope[Decided]) -> None:
 @group.handles(user.CREATED)
 def user_created(event: Envelope[user.Created]) -> None:
     data = event.data
-    store_member(make_notifier(), int(data["user_id"]), data["name"], datetime.fromisoformat(data["created_at"]), data["version"])
+    joined_at = datetime.fromisoformat(data["created_at"])
+    renamed_at = datetime.fromisoformat(data["renamed_at"]) if "renamed_at" in data else None
+    store_member(make_notifier(), int(data["user_id"]), data["name"], joined_at, data["version"], renamed_at)
 
 
 @group.handles(user.DELETED)

@@ -24,9 +24,11 @@ from notification.notifying import Notifier
 from notification.texts import resolve_members
 
 
-def store_member(notifier: Notifier, member_id: int, account_name: str, joined_at: datetime, version: int) -> None:
+def store_member(
+    notifier: Notifier, member_id: int, account_name: str, joined_at: datetime, version: int, renamed_at: datetime | None = None
+) -> None:
     name = mentions.fold(account_name)[:NAME_MAX]  # Normalized like the words of mentions.
-    member = Member(member_id, name, joined_at, version)
+    member = Member(member_id, name, joined_at, version, renamed_at)
     stored_member = notifier.find_member(member_id)
     if stored_member is not None and stored_member.version > member.version:
         return

@@ -5,7 +5,7 @@ read state, `Follow`, `Mute` and `Block` are in no event, and exist only here. F
 topics are consumed in any order: a comment may arrive before its article.
 """
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from django.db import models
@@ -44,6 +44,7 @@ class Member(models.Model):
     name = models.CharField(max_length=NAME_MAX, db_index=True)  # Normalized by `mentions.fold`; empty once it is deleted.
     joined_at = models.DateTimeField(null=True)
     version = models.PositiveBigIntegerField()
+    renamed_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "member"
@@ -51,6 +52,11 @@ class Member(models.Model):
     @property
     def has_left(self) -> bool:
         return not self.name
+
+    def had_name_at(self, time: datetime) -> bool:
+        """Return whether the present name was already this member's at that time."""
+        named_at = self.renamed_at or self.joined_at
+        return named_at is not None and named_at <= time
 
 
 class Text(models.Model):

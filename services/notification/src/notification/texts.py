@@ -121,7 +121,7 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
 
 
 def resolve_members(mention_rows: list[Mention]) -> list[Mention]:
-    """Set each mention's `member_id` by the longest matching name. Members who joined after the mention do not match."""
+    """Set each mention's `member_id` by the longest matching name. Members who took it after the mention do not match."""
     names = [mentions.names_in(mention.word) for mention in mention_rows]  # What each word may stand for, longest first.
     members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
     by_name: dict[str, list[Member]] = {}
@@ -129,5 +129,5 @@ def resolve_members(mention_rows: list[Mention]) -> list[Mention]:
         by_name.setdefault(member.name, []).insert(0, member)  # A name can be reused, so its latest holder comes first.
     for mention, candidates in zip(mention_rows, names, strict=True):
         matches = (member for name in candidates for member in by_name.get(name, ()))
-        mention.member_id = next((member.id for member in matches if member.joined_at and member.joined_at <= mention.at), None)
+        mention.member_id = next((member.id for member in matches if member.had_name_at(mention.at)), None)
     return mention_rows
