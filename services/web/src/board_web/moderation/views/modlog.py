@@ -47,6 +47,7 @@ ACTIONS = {
     (log.USER, "remove_likes"): _("All likes removed"),
     (log.USER, "remove_votes"): _("All votes removed"),
     (log.USER, "approve"): _("Account approved"),
+    (log.USER, "rename"): _("Name changed"),
     (log.USER, "clear_profile"): _("Profile cleared"),
     (log.USER, "reset_link"): _("Link for a new password made"),
     (log.USER, "download_backup"): _("Backup downloaded"),
