@@ -8,12 +8,15 @@ from board_web.accounts.models import User
 
 
 def created(user: User) -> NewEvent:
+    """Build the event with the account's name, for a new account and after each change of the name."""
     data: types.Created = {
         "user_id": str(user.id),
         "name": user.name,
         "created_at": format_time(user.created_at),
         "version": user.version,
     }
+    if user.renamed_at is not None:
+        data["renamed_at"] = format_time(user.renamed_at)
     return NewEvent(types.CREATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))
 
 

@@ -1,4 +1,4 @@
-"""Database models for accounts, profiles, revoked tokens, deleted accounts, sign-up, invitations and rate limits."""
+"""Models for accounts, former names, profiles, revoked tokens, deleted accounts, sign-up, invitations and rate limits."""
 
 from typing import ClassVar
 
@@ -55,6 +55,9 @@ class User(AbstractBaseUser):
     is_waiting = models.BooleanField(default=False, db_default=False)
     # The note of the invitation that this person used, which tells staff who they are.
     invitation_note = models.CharField(max_length=NOTE_MAX, default="", db_default="")
+    renamed_at = models.DateTimeField(null=True)  # When the name was last changed, by anybody.
+    # True from a change of the name by staff until the member dismisses the notice about it.
+    has_name_notice = models.BooleanField(default=False, db_default=False)
     last_login = None  # Disabled, so that logging in does not write to this table.
 
     USERNAME_FIELD = "folded_name"
@@ -85,6 +88,19 @@ class User(AbstractBaseUser):
         if self.suspended_at is None:
             return of_password
         return salted_hmac(of_password, str(self.suspended_at.timestamp()), algorithm="sha256").hexdigest()
+
+
+class FormerName(models.Model):
+    """A name that an account had before, with the keys by which look-alikes are found, as in `User`. See `former_names`."""
+
+    user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="former_names")
+    name = models.CharField(max_length=NAME_MAX)
+    skeleton = models.CharField(max_length=KEY_MAX, db_index=True)
+    plain_name = models.CharField(max_length=KEY_MAX, db_index=True)
+    reserved_until = models.DateTimeField()
+
+    class Meta:
+        db_table = "account_former_name"
 
 
 class SecondFactor(models.Model):

@@ -11,11 +11,12 @@ from django.contrib.auth.backends import AllowAllUsersModelBackend
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError
+from servicekit.db import advisory_locks
 from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import admission, events, limits, second_factor, selectors, set_up, standing
+from board_web.accounts import admission, events, former_names, limits, second_factor, selectors, set_up, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
 
@@ -24,6 +25,7 @@ PASSWORD_MAX = 128  # Bounds the time for hashing.
 SAMPLE_NAMES_MAX = 99
 # A family may share an e-mail address. Each account that is tried costs one password hash.
 ACCOUNTS_PER_EMAIL = 5
+ACCOUNTS_PER_FORMER_NAME = 3
 
 
 class WrongPassword(Exception):
@@ -42,21 +44,30 @@ class Waiting(WrongPassword):
     """The password is right, but staff have not approved the account yet."""
 
 
-def check_new_name(name: str) -> None:
-    """Raise BadInput if the name is invalid, reserved or taken."""
+def lock_names() -> None:
+    """Let one transaction at a time check and take a name. No unique index can span the present and the former names."""
+    advisory_locks.lock(["account names"])
+
+
+def check_new_name(name: str, owner: User | None = None) -> None:
+    """Raise BadInput if the name is invalid, reserved or taken. The present and former names of `owner` count as free."""
     if is_reserved(name):
         raise FieldForbidden("name", f"{name} is reserved for staff", "name_reserved")
-    _require_free_name(name)
+    _require_free_name(name, owner)
 
 
-def _require_free_name(name: str) -> str:
+def _require_free_name(name: str, owner: User | None = None) -> str:
     """Return the normalized name. Raises BadInput if it is invalid, taken, or looks like a name that is taken."""
     display_name = parse_name(name)
-    if User.objects.filter(folded_name=fold(display_name)).exists():
+    if selectors.user_by_name(display_name) not in (None, owner):
         raise _taken(display_name)
     for other_name in selectors.names_near(display_name):
-        if look_alike(display_name, other_name):
+        is_own = owner is not None and other_name == owner.name
+        if not is_own and look_alike(display_name, other_name):
             raise FieldConflict("name", f"{display_name} looks like {other_name}, which is taken", "name_similar")
+    for former in former_names.reserved_near(display_name):
+        if former.user != owner and look_alike(display_name, former.name):
+            raise FieldConflict("name", f"{display_name} is reserved, because a member had such a name recently", "name_taken")
     return display_name
 
 
@@ -118,6 +129,8 @@ def account_create(
     user.set_password(password)
     try:
         with unit_of_work():
+            lock_names()
+            _require_free_name(name)  # Names may have changed while the password was hashed.
             if invitation is not None:
                 admission.use_up(invitation)
             if set_up_digest is not None:
@@ -150,7 +163,7 @@ def log_in(*, name: str, password: str, address: str, code: str = "") -> User:
     owner_names = owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL]
     refusal: Exception = WrongPassword()
     # The rate limit counts by account name, so an attacker gains no guesses by using the e-mail address or another spelling.
-    for account_name in owner_names or [_account_name(name)]:
+    for account_name in owner_names or _account_names(name):
         try:
             if (user := _authenticate(account_name, password, address)) is not None:
                 second_factor.verify(user, code)
@@ -158,6 +171,17 @@ def log_in(*, name: str, password: str, address: str, code: str = "") -> User:
         except limits.TooMany as error:  # Another account with this address may still accept the password.
             refusal = error
     raise refusal
+
+
+def _account_names(typed: str) -> list[str]:
+    """Return the names of the accounts that have or had the typed name. If there are none, return only `typed`."""
+    name = _account_name(typed)
+    renamed = list(former_names.accounts_for_log_in(typed)[:ACCOUNTS_PER_FORMER_NAME])
+    if not renamed:
+        return [name]
+    holder = selectors.user_by_name(name)
+    accounts = renamed if holder is None or holder in renamed else [holder, *renamed]
+    return [account.name for account in accounts]
 
 
 def _account_name(typed: str) -> str:

@@ -17,7 +17,7 @@ from servicekit.outbox import lease
 from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web import deployment, task_rows
-from board_web.accounts import limits, resetting
+from board_web.accounts import former_names, limits, resetting
 from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
 from board_web.mail import mailer, pacing
@@ -75,7 +75,7 @@ def _recipients(name_or_email: str) -> list[int]:
     if "@" in name_or_email:
         found = User.objects.filter(email__iexact=name_or_email)
     elif SHAPE.fullmatch(name := fold(name_or_email)):  # It has the form of a user name.
-        found = User.objects.filter(folded_name=name)
+        found = User.objects.filter(folded_name=name) | former_names.accounts_for_log_in(name)
     else:
         return []
     return list(found.order_by("id").values_list("id", flat=True)[:ACCOUNTS_MAX])

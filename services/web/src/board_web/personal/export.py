@@ -181,6 +181,9 @@ def _account(user: User) -> Json:
         account["second_factor"] = {"may_download_backups": factor.may_download}
     if names := list(Author.objects.filter(member_id=user.id).values_list("name", flat=True)):
         account["imported_as"] = names
+    if user.renamed_at is not None:
+        account["renamed_at"] = format_time(user.renamed_at)
+        account["former_names"] = list(user.former_names.order_by("reserved_until").values_list("name", flat=True))
     if user.invitation_note:
         account["invitation_note"] = user.invitation_note
     if (profile := Profile.objects.filter(user=user).first()) is not None:

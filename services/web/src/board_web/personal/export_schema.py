@@ -26,6 +26,8 @@ class ExportedAccount(serializers.Serializer[Any]):
     created_at = TimeField()
     second_factor = ExportedSecondFactor(required=False)
     imported_as = serializers.ListField(child=serializers.CharField(), required=False)
+    renamed_at = TimeField(required=False)
+    former_names = serializers.ListField(child=serializers.CharField(), required=False)
     invitation_note = serializers.CharField(required=False)
     profile = ExportedProfile(required=False)
 

@@ -1,12 +1,14 @@
-"""Forms for password resets, the e-mail address, and deleting an account."""
+"""Forms for password resets, the name, the e-mail address, and deleting an account."""
+
+from typing import Any
 
 from board_rules.decisions.models import REASON_MAX
 from django import forms
 from django.utils.translation import gettext_lazy as _
 
 from board_web.accounts.models import EMAIL_MAX
-from board_web.pages.forms import PasswordForm
-from board_web.ui.forms import CodeForm, ConfirmForm, EmailField, Form
+from board_web.pages.forms import PasswordForm, SignUpForm
+from board_web.ui.forms import CodeForm, ConfirmForm, EmailField, Form, ReasonForm
 
 
 class ForgotForm(Form):
@@ -21,6 +23,18 @@ class ForgotForm(Form):
 class ResetForm(Form):
     new_password = PasswordForm.base_fields["new_password"]
     code = CodeForm.base_fields["code"]
+
+
+class NameForm(ConfirmForm):
+    name = SignUpForm.base_fields["name"]
+
+
+class NameForForm(ReasonForm):  # For staff who change somebody else's name.
+    name = SignUpForm.base_fields["name"]
+
+    def __init__(self, data: Any, **options: Any) -> None:
+        super().__init__(data, **options)
+        self.fields["name"].widget.attrs["autocomplete"] = "off"  # Or the browser would offer the staff member's own name.
 
 
 class EmailForm(ConfirmForm):

@@ -1,4 +1,4 @@
-"""URL routes for password resets, mail, data exports and account deletion.
+"""URL routes for password resets, names, mail, data exports and account deletion.
 
 `declare` attaches each route's access rule: OPEN is for everybody, OWN for a logged-in member's own data, and STAFF for staff.
 """
@@ -8,7 +8,7 @@ from django.urls import path
 
 from board_web.mail import views as mail
 from board_web.personal import api
-from board_web.personal.views import data, exports, passwords, second_factor
+from board_web.personal.views import data, exports, names, passwords, second_factor
 
 app_name = "personal"
 urlpatterns = [
@@ -19,6 +19,9 @@ urlpatterns = [
     path("reset/ended", declare(Rule.OPEN, passwords.ended), name="reset-ended"),
     path("mod/reset/<str:name>", declare(Rule.STAFF, passwords.hand_out), name="reset-link"),
     path("mod/mail", declare(Rule.STAFF, mail.change), name="mail-server"),
+    path("mod/name/<id:user_id>", declare(Rule.STAFF, names.change_for), name="rename-other"),
+    path("settings/name", declare(Rule.OWN, names.change), name="rename"),
+    path("settings/name/seen", declare(Rule.OWN, names.dismiss_notice), name="name-seen"),
     path("settings/email", declare(Rule.OWN, data.change_email), name="change-email"),
     path("settings/mail", declare(Rule.OWN, mail.choose), name="mail"),
     path("mail/confirm", declare(Rule.OPEN, mail.confirm), name="confirm"),

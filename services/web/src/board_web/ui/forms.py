@@ -94,6 +94,7 @@ def explain(code: str, problem: str = "") -> str:
         "name_taken": _("This name is already taken. Please choose another one."),
         "name_similar": _("This name looks like one that is already taken. Please choose another one."),
         "name_reserved": _("This name is reserved. Please choose another one."),
+        "name_too_soon": _("Your name was changed less than 30 days ago."),
         "name_length": _("Enter a name of 2 to 20 characters."),
         "name_letters": _("Use only letters, digits and _ - . ', start each word with a letter, and put brackets last."),
         "name_scripts": _("Write the name in one script. Only Korean, Chinese and Japanese may be mixed with Latin letters."),

@@ -20,6 +20,7 @@ from django.views.decorators.http import require_safe
 from servicekit.rest.fields import ID_MAX, parse_id
 from servicekit.upkeep.republishing.tables import day_of
 
+from board_web.accounts import former_names
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.caching.guest_pages import cached_for_guests
@@ -272,7 +273,7 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
 
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
-        person = user_by_name(name)
+        person = user_by_name(name) or former_names.owner_of(name)
         if person is None or (person.is_waiting and not request.user.is_staff):
             return nobody(request)  # A 404 page. Only staff may know of accounts that are waiting for approval.
         if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
