@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from board_web.accounts import standing
+from board_web.accounts import renaming, standing
 from board_web.accounts.models import User
 from board_web.importing import authors, claims, erasing
 from board_web.importing.models import Author, Entry, digest
@@ -149,6 +149,14 @@ def test_a_waiting_account_claims_when_it_is_approved(services: BoardServices) -
     import_post(services, "Hal New")
     assert names_of(member) == set()
     standing.approve(member, by=None)
+    assert names_of(member) == {"Hal New"}
+
+
+def test_a_new_name_claims_no_texts_of_somebody_else_at_the_address(services: BoardServices) -> None:
+    member = confirmed_member("Hal New")
+    import_post(services, "Hal New")
+    renaming.change_own(member, "Gil Old")
+    import_post(services, "Gil Old")
     assert names_of(member) == {"Hal New"}
 
 

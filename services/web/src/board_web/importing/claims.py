@@ -38,6 +38,8 @@ def claim(user: User, **_: object) -> None:
 def _claim_own_names(user: User, address_key: str) -> None:
     if user.is_waiting:
         return
+    if user.renamed_at is not None:  # The name may have been chosen to match somebody else at this address, so staff decide.
+        return
     of_address = authors.sharing(address_key)
     own_names = names.own_names(user.name, set(of_address.values_list("name", flat=True)))
     for author in of_address.filter(name__in=own_names):
