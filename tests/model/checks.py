@@ -57,20 +57,20 @@ class Checks:
         self.notifications, self._browser_of = notifications, browser_of
         self.markers: set[str] = set()
         self.post_ids: set[str] = set()
-        # By name, what each reader could see at some time since the events last arrived. Then the same of earlier periods,
+        # By key, what each reader could see at some time since the events last arrived. Then the same of earlier periods,
         # each with the time at which its grace ends.
         self._recently_visible: dict[str, set[str]] = defaultdict(set)
         self._formerly_visible: deque[tuple[float, dict[str, set[str]]]] = deque()
-        # By name, what a mail may have had since all mail last arrived.
+        # By key, what a mail may have had since all mail last arrived.
         self._mailable: dict[str, set[str]] = defaultdict(set)
-        # The names of those who have not had a limited subscription all that time.
+        # The keys of those who have not had a limited subscription all that time.
         self._unlimited: set[str] = set()
         # A quotation repeats a marker, so these may be in several mails.
         self.quoted: set[str] = set()
         self._own_comments: dict[str, set[str]] = defaultdict(set)
         self._followed_links: set[tuple[object, ...]] = set()
         self.mails = 0
-        self.times_mailed: Counter[tuple[str, str]] = Counter()  # By a member's name and a marker.
+        self.times_mailed: Counter[tuple[str, str]] = Counter()  # By a member's key and a marker.
 
     @property
     def club(self) -> Club:
@@ -82,16 +82,16 @@ class Checks:
     def after_step(self) -> None:
         for person in self.club.readers:
             visible = self.club.visible_to(person)
-            self._recently_visible[person.name] |= visible
+            self._recently_visible[person.key] |= visible
             if person.is_active and person.is_subscribed:
-                self._mailable[person.name] |= visible
-                self._unlimited |= set() if person.is_limited else {person.name}
+                self._mailable[person.key] |= visible
+                self._unlimited |= set() if person.is_limited else {person.key}
         staff = [person for person in self.club.people if person.is_staff]
         for post in self.club.posts:
             named = [person for text in (post, *post.comments) for person in (text.writer, text.mentioned) if person]
             post.involved.update(named, post.likes, staff)
             for comment in post.comments:
-                self._own_comments[comment.writer.name].add(comment.content)
+                self._own_comments[comment.writer.key].add(comment.content)
 
     def events_have_arrived(self) -> None:
         now = time.monotonic()
@@ -109,8 +109,8 @@ class Checks:
     def require_no_leak(self, reader: Person, found: set[str], where: str, began: float, also: set[str] | None = None) -> None:
         """Raise Difference for what the reader could see until a moment ago, and AssertionError for anything else."""
         extra = found - self.club.visible_to(reader) - (also or set())
-        lately = [visible[reader.name] for until, visible in self._formerly_visible if began < until]
-        leaked = extra.difference(self._recently_visible[reader.name], *lately)
+        lately = [visible[reader.key] for until, visible in self._formerly_visible if began < until]
+        leaked = extra.difference(self._recently_visible[reader.key], *lately)
         assert not leaked, f"{where} shows {sorted(leaked)} to {reader.name}"
         expect(not extra, f"{where} still shows {sorted(extra)} to {reader.name}")
 
@@ -312,18 +312,18 @@ class Checks:
             return
         self.mails += 1
         person = next(person for person in self.club.people if person.address in message["To"])
-        assert found <= self._mailable[person.name], f"{person.name} was mailed {found - self._mailable[person.name]}:\n{text}"
+        assert found <= self._mailable[person.key], f"{person.name} was mailed {found - self._mailable[person.key]}:\n{text}"
         # A decision about a member's own comment quotes it each time.
         person.mailed |= found & self.quoted
-        for marker in sorted(found - self._own_comments[person.name] - self.quoted):
+        for marker in sorted(found - self._own_comments[person.key] - self.quoted):
             if kind_of(marker) in ("post", "comment", "reason"):
                 person.mailed.add(marker)
-                self.times_mailed[person.name, marker] += text.count(marker)
+                self.times_mailed[person.key, marker] += text.count(marker)
                 causes = [cause for cause in person.notifications.values() if marker in cause.wordings and not cause.is_silent]
                 assert any(cause.may_be_mailed for cause in causes), f"{person.name} was mailed without a cause:\n{text}"
                 # A post can be mailed as a new post and again as a notice, but once for each.
-                assert self.times_mailed[person.name, marker] <= len(causes), f"{person.name} was mailed {marker} twice"
-                is_wanted = person.name in self._unlimited or any(cause.is_for_limited for cause in causes)
+                assert self.times_mailed[person.key, marker] <= len(causes), f"{person.name} was mailed {marker} twice"
+                is_wanted = person.key in self._unlimited or any(cause.is_for_limited for cause in causes)
                 assert is_wanted, f"{person.name} has a limited subscription, and was mailed:\n{text}"
                 if all(cause.key[0] != DECISION for cause in causes):
                     about = [cause for cause in person.notifications.values() if cause.key[1] == causes[0].key[1]]

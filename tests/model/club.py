@@ -29,6 +29,9 @@ class Person:
     is_staff: bool = False
     is_suspended: bool = False
     has_left: bool = False
+    is_renamed: bool = False
+    # The first name that they had. The test files its records under it, because a guest or a newcomer has no id.
+    key: str = field(init=False)
     is_imported: bool = False
     is_subscribed: bool = False
     # Whether they get only staff notices, replies and mentions by mail.
@@ -54,6 +57,9 @@ class Person:
     exported: set[str] = field(default_factory=set)
     # The names of their uploads. Those that they have now are added to that file whenever it is downloaded.
     uploaded: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        self.key = self.name
 
     @property
     def is_active(self) -> bool:

@@ -28,6 +28,8 @@ def of_post(post: Post, shown: Json) -> tuple[Json, Json]:
         "pinned": post.is_pinned,
         "has_poll": post.poll is not None,
     }
+    if post.writer.is_renamed and not post.writer.has_left:
+        facts["writer_name"] = post.writer.name
     names = facts.keys() & shown.keys()
     return {name: shown[name] for name in names}, {name: facts[name] for name in names}
 

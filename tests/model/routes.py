@@ -287,7 +287,7 @@ FOR_STAFF = {
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
         /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
-        /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /a/{article_id}/announce
+        /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
         /console/actions/reset/{group} /console/actions/send/{topic}""",
     ),
     *_routes("notification", "/v1/notices/{article_id} /v1/internal/mail"),
@@ -313,6 +313,7 @@ WITHOUT_TEXTS = {
         """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
+        /settings/name /settings/name/seen
         /settings/second-factor /v1/articles/{article_id}/views /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new

@@ -82,7 +82,7 @@ class Run:
         return marker
 
     def browser_of(self, person: Person) -> Browser:
-        browser = self._browsers.setdefault(person.name, Browser(self.connections))
+        browser = self._browsers.setdefault(person.key, Browser(self.connections))
         if person.is_active and time.monotonic() - browser.token_made_at > TOKEN_SECONDS and browser.token:
             self.get_token(person)
         return browser
@@ -94,14 +94,14 @@ class Run:
         return {"name": person.name, "password": PASSWORD, **code}
 
     def get_token(self, person: Person) -> None:
-        browser = self._browsers[person.name]
+        browser = self._browsers[person.key]
         browser.token, browser.token_made_at = "", time.monotonic()
         made = browser.call("web", "POST", "tokens", self.credentials(person))
         assert made.status == 201, made
         browser.token, person.id = made.json()["token"], made.json()["id"]
 
     def log_in(self, person: Person) -> None:
-        browser = self._browsers[person.name] = Browser(self.connections)
+        browser = self._browsers[person.key] = Browser(self.connections)
         response = browser.submit("/login", **self.credentials(person))
         assert response.status == 303, response
         self.get_token(person)
@@ -278,7 +278,7 @@ class Run:
         for person in (person for person in club.people if person.is_active):
             self.checks.check_notifications(person)
             if person.is_staff:
-                new = [report for report in club.reports if report not in self.old_reports.get(person.name, [])]
+                new = [report for report in club.reports if report not in self.old_reports.get(person.key, [])]
                 self.checks.check_report_notifications(person, len(new))
         self._drop_history()
 
@@ -346,7 +346,7 @@ class Run:
         self._browsers.clear()
         self._touched.clear()
         for person in self.club.people:
-            self.old_reports[person.name] = list(self.club.reports)
+            self.old_reports[person.key] = list(self.club.reports)
             person.exported.clear()
             for notification in person.notifications.values():
                 notification.is_mail_held = False

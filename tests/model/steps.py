@@ -516,7 +516,7 @@ class Steps:
             run.wait_for_events()
         run.attempt(person, call=("notification", "POST", "notifications/read", {}))
         run.notifications.mark_read(person, lambda found: True, is_sure=not run.is_changing)
-        run.old_reports[person.name] = list(self.club.reports)
+        run.old_reports[person.key] = list(self.club.reports)
 
     @step(weight=1)
     def choose_mail(self, pick: Random) -> None:
@@ -656,6 +656,7 @@ class Steps:
             text.is_hidden = False
             text.post.recount_if_reopened()
             self.run.notifications.moved_or_restored(text.post)
+            self.run.notifications.shown_again(text)
 
     @step(weight=7)
     def move(self, pick: Random) -> None:
@@ -835,6 +836,28 @@ class Steps:
         self.run.log_in(person)
         self.run.rights_changed()
 
+    @step(weight=0.7)
+    def change_name(self, pick: Random) -> None:
+        """No run lasts the month after which a member may change it again."""
+        person, is_allowed = self._actor(pick, lambda person: not person.is_renamed)
+        self._rename(person, person, "/settings/name", pick, is_allowed=is_allowed)
+
+    @step(weight=0.5)
+    def change_name_as_staff(self, pick: Random) -> None:
+        person = choose(pick, self.club.members)
+        staff, is_allowed = self._actor(pick, lambda person: person.is_staff)
+        self._rename(person, staff, f"/mod/name/{person.id}", pick, is_allowed=is_allowed)
+
+    def _rename(self, person: Person, by: Person, page: str, pick: Random, *, is_allowed: bool) -> None:
+        run, old_name, new_name = self.run, person.name, f"member{self.run.number()}"
+        run.wait_for_events()  # A mention of the old name that is still on its way may notify nobody.
+        if not run.attempt(by, (page, {"name": new_name, "password": PASSWORD}), is_allowed=is_allowed):
+            return
+        person.name, person.is_renamed = new_name, True
+        if others := [member for member in self.club.members if member is not person]:
+            run.attempt(self._staff(pick), (f"/mod/name/{pick.choice(others).id}", {"name": old_name}), is_allowed=False)
+        run.touch(*[text for text in self.club.texts() if text.writer is person][-3:])
+
     @step(weight=0.5)
     def change_staff(self, pick: Random) -> None:
         run, staff = self.run, self._staff(pick)
@@ -891,7 +914,8 @@ class Steps:
         if len(self.club.living_posts) >= POSTS_MAX:
             raise NothingToDo
         author, other = (Person(f"Author{run.number()}", address=run.marker("address"), is_imported=True) for _ in range(2))
-        member = pick.choice(self._active()) if pick.random() < 0.3 else None
+        claimants = [person for person in self._active() if not person.is_renamed]
+        member = choose(pick, claimants) if pick.random() < 0.3 else None
         if member:
             author.name = member.name
             author.address = member.address
