@@ -25,7 +25,13 @@ from notification.texts import resolve_members
 
 
 def store_member(
-    notifier: Notifier, member_id: int, account_name: str, joined_at: datetime, version: int, renamed_at: datetime | None = None
+    notifier: Notifier,
+    member_id: int,
+    account_name: str,
+    joined_at: datetime,
+    version: int,
+    *,
+    renamed_at: datetime | None = None,
 ) -> None:
     name = mentions.fold(account_name)[:NAME_MAX]  # Normalized like the words of mentions.
     member = Member(member_id, name, joined_at, version, renamed_at)
