@@ -27,7 +27,7 @@ def test_a_member_changes_their_name_once_with_their_password(join: Join) -> Non
 def test_a_change_by_staff_is_logged_and_shown_to_the_member(join: Join) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji", language="en")
     page = f"/mod/name/{member.id}"
-    assert member.post(page, PAGE, name="Kim").status == 403 and staff.get("/mod/name/1").status == 404
+    assert member.post(page, PAGE, name="Kim").status == 403 and staff.get("/mod/name/" + "9" * 30).status == 404
     assert "already taken" in staff.post(page, name="Olga").text
     for _ in range(2):
         assert staff.post(page, name="Kim", reason="asked for it").location == "/mod/u/Kim"
