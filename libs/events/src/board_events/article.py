@@ -52,6 +52,7 @@ class Written(PostTexts, PostAttributes):
     created_at: Time
     modified_at: Time
     version: Version
+    edited_by_staff: NotRequired[bool]  # True if the last edit was not by its author.
     has_poll: NotRequired[bool]
     poll_text: NotRequired[PollText]
     reading: NotRequired[Audience]

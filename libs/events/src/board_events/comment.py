@@ -7,7 +7,7 @@ When staff hide a comment, consumers get `comment.deleted`. When staff restore i
 `comment.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision.
 """
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from servicekit.envelope import EventType
 
@@ -35,6 +35,7 @@ class Created(Thread, CommentTexts):
     parent_id: Id | None
     writer_id: Id
     created_at: Time
+    edited_by_staff: NotRequired[bool]  # True if the last edit was not by its author.
 
 
 class Updated(Thread, CommentTexts):
@@ -42,6 +43,7 @@ class Updated(Thread, CommentTexts):
 
     comment_id: Id
     modified_at: Time
+    edited_by_staff: NotRequired[bool]
 
 
 class Deleted(Thread):

@@ -41,6 +41,7 @@ class PostSummary(PostHeadings, PostAttributes):
     writer_id: str
     created_at: str
     modified_at: str
+    edited_by_staff: bool
     version: int
     like_count: int
     like_version: int
@@ -73,6 +74,7 @@ class Comment(CommentTexts):
     writer_id: str
     created_at: str
     modified_at: str | None
+    edited_by_staff: bool
     version: int
     depth: int
     deleted: bool
