@@ -33,7 +33,7 @@ TEXTS = {name: f"the {name}" for name in POST_TEXTS}
 
 # The author does not choose these, or they say which post it is. They stay in an emptied post, and an import need not copy them.
 SET_BY_THE_BOARD = {
-    *("id", "board_id", "writer_id", "created_at", "modified_at", "version", "hidden_reason"),
+    *("id", "board_id", "writer_id", "created_at", "modified_at", "version", "hidden_reason", "edited_by_staff"),
     *("locked", "pinned", "moderation_version", "like_count", "like_version", "vote_version", "Like"),
 }
 # Tests of their own show what erasure and export do with these (test_polls.py, test_exporting.py).
@@ -42,6 +42,7 @@ KEPT_WHEN_EMPTIED: set[str] = set()
 NOT_EXPORTED: set[str] = set()
 NOT_IMPORTED = {"poll"}  # The archive has its results as a table in the content.
 NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
+IN_THE_LOG = {"reason"}  # The moderation log stores it.
 NOT_STORED = {"article_id", "has_poll", "poll_text", "reading"}  # The API and the events derive these from stored fields.
 # A valid value for each field whose type alone does not suggest one.
 EXAMPLES = {"poll": {"question": "Go?", "options": ["yes", "no"], "multiple": False, "names_shown": False, "closes_at": None}}
@@ -66,7 +67,7 @@ def test_the_model_has_every_field() -> None:
     assert not undeclared, f"if the author chooses {undeclared}, {DECLARE}; otherwise declare it in Post there"
     event_fields = CATALOG[types.CREATED].schema(max(CATALOG[types.CREATED].versions))["properties"]
     inputs = {*articles.ArticleCreateInput().fields, *articles.ArticleUpdateInput().fields}
-    missing = {*Post.__annotations__, *event_fields, *inputs} - field_decisions.stored_names(Article) - NOT_STORED
+    missing = {*Post.__annotations__, *event_fields, *inputs} - field_decisions.stored_names(Article) - NOT_STORED - IN_THE_LOG
     assert not missing, (
         f"add {missing} to Article in services/article/src/article/models.py, or if it is derived, to NOT_STORED {HERE}"
     )

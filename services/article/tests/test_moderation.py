@@ -190,3 +190,29 @@ def test_decision_needs_a_json_body_but_no_reason(staff: Client) -> None:
     path = f"/v1/articles/{make()}/pinned"
     assert staff.put(path).json()["errors"][0]["field"] == "body"
     assert staff.put(path, "{}", JSON).json()["pinned"] is True
+
+
+def test_a_correction_is_logged_and_marked_until_the_author_changes_the_article(staff: Client) -> None:
+    post, author = make(), client_of(AUTHOR.id)
+    assert edit(staff, post, title="t").json()["version"] == 1
+    corrected = edit(staff, post, reason="typo", version=1).json()
+    assert (corrected["title"], corrected["writer_id"], corrected["edited_by_staff"]) == ("edited", "7", True)
+    _, updated, decided = outbox_events()
+    assert (updated.data["edited_by_staff"], decided.data["action"]) == (True, "edit")
+    assert edit(author, post, title="mine", version=1).status_code == 409
+    assert edit(author, post).json() == corrected
+    assert edit(author, post, title="mine").json()["edited_by_staff"] is False
+    assert edit(staff, make(by=STAFF)).json()["edited_by_staff"] is False
+    assert list(Decision.objects.values_list("action", "staff_id", "reason")) == [("edit", STAFF.id, "typo")]
+
+
+@on_sqlite
+def test_staff_correct_a_locked_and_hidden_article_but_not_an_emptied_one(staff: Client) -> None:
+    post = make()
+    put(staff, post, "locked")
+    put(staff, post, "hidden")
+    assert edit(staff, post).json()["edited_by_staff"] is True
+    assert outbox_events()[-2].type == "article.hidden"
+    services.article_empty(article_id=int(post), by=AUTHOR)
+    assert edit(staff, post).status_code == 403
+    assert not Article.objects.get().edited_by_staff

@@ -46,9 +46,9 @@ def test_writing_needs_a_token(path: str) -> None:
     assert Article.objects.get().version == 1
 
 
-def test_only_the_author_changes_an_article(path: str) -> None:
-    for client in (client_of(OTHER), client_of(OTHER, staff=True)):
-        assert status(client, "patch", path, CHANGE) == 403
+def test_only_the_author_and_staff_change_an_article(path: str) -> None:
+    assert status(client_of(OTHER), "patch", path, CHANGE) == 403
+    assert status(client_of(OTHER, staff=True), "patch", path, {"title": "corrected"}) == 200
     assert status(client_of(AUTHOR), "patch", path, {"title": "changed"}) == 200
 
 

@@ -22,7 +22,7 @@ def test_permission_errors_say_who_may_do_the_action() -> None:
     decided, events = article | {"reason": "why"}, outbox_events()
     everything = "only user 7 and staff may read or remove everything of that user"
     for action, message in [
-        (partial(services.article_update, **article, title="new"), "only its author may change an article"),
+        (partial(services.article_update, **article, title="new"), "only its author and staff may change an article"),
         (partial(services.article_empty, **article), "only its author may empty an article"),
         (partial(services.article_delete, **article), "only its author and staff may delete an article"),
         (partial(services.board_create, slug="new", name_ko="새", name_en="New"), "only staff may create boards"),

@@ -1,4 +1,4 @@
-"""Editing a comment: only its author may, and optimistic locking keeps two editors from overwriting each other.
+"""Editing a comment: only its author and staff may, and optimistic locking keeps two editors from overwriting each other.
 
 An edit may name the `version` that it is based on, and gets a 409 if the comment has changed since.
 """
@@ -35,8 +35,8 @@ def read(comment: dict[str, Any]) -> Any:
     return Client().get(f"/v1/comments/{comment['id']}").json()
 
 
-def test_only_its_author_changes_a_comment(author: Client, own_comment: dict[str, Any]) -> None:
-    assert edit(client_of(OTHER, staff=True), own_comment, content="다른 말")[0] == 403
+def test_its_author_changes_a_comment_and_no_other_member(author: Client, own_comment: dict[str, Any]) -> None:
+    assert edit(client_of(OTHER), own_comment, content="다른 말")[0] == 403
     for bad in ({}, {"content": " "}, {"content": "가" * 4097}):
         status, problem = edit(author, own_comment, **bad)
         assert (status, [error["field"] for error in problem["errors"]]) == (400, ["content"])

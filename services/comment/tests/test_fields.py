@@ -29,13 +29,14 @@ TEXTS = {name: f"the {name}" for name in COMMENT_TEXTS}
 # The author does not choose these, or they say which comment it is. They stay in a placeholder, and an import need not copy them.
 SET_BY_THE_BOARD = {
     *("id", "article_id", "parent_id", "path", "writer_id", "created_at", "modified_at"),
-    *("version", "deleted", "hidden_reason"),
+    *("version", "deleted", "hidden_reason", "edited_by_staff"),
 }
 TESTED_ELSEWHERE: set[str] = set()  # Tests of their own show what erasure and export do with these.
 KEPT_WHEN_DELETED: set[str] = set()
 NOT_EXPORTED: set[str] = set()
 NOT_IMPORTED: set[str] = set()
 NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
+IN_THE_LOG = {"reason"}  # The moderation log stores it.
 NOT_STORED = {"comment_id", "depth", "comment_count", "comment_version"}  # These are derived, or belong to the thread.
 EXAMPLES: dict[str, Any] = {}  # A valid value for each field whose type alone does not suggest one.
 
@@ -62,7 +63,7 @@ def test_the_model_and_the_serializer_have_every_field() -> None:
     used = declared | {*comments.CommentCreateInput().fields, *comments.CommentUpdateInput().fields}
     for event_type in (types.CREATED, types.UPDATED):
         used |= CATALOG[event_type].schema(max(CATALOG[event_type].versions))["properties"].keys()
-    missing = used - field_decisions.stored_names(Comment) - NOT_STORED
+    missing = used - field_decisions.stored_names(Comment) - NOT_STORED - IN_THE_LOG
     assert not missing, (
         f"add {missing} to Comment in services/comment/src/comment/models.py, or if it is derived, to NOT_STORED {HERE}"
     )

@@ -200,3 +200,22 @@ def test_etag_changes_with_each_write_and_is_per_reader_when_a_comment_is_hidden
     tag = Client().get(path)["ETag"]
     article["hidden_reason"] = "spam"
     assert revalidate(Client(), tag) == 403
+
+
+def test_a_correction_is_logged_and_marked_until_the_author_changes_the_comment() -> None:
+    comment = services.comment_create(article_id=5, parent_id=None, content="first", writer_id=WRITER.id)
+
+    def is_marked_after(by: Caller, content: str) -> bool:
+        response = client(by).patch(f"/v1/comments/{comment.id}", {"content": content, "reason": "typo"}, JSON)
+        return response.json()["edited_by_staff"]
+
+    assert not is_marked_after(STAFF, "first")
+    assert is_marked_after(STAFF, "second") and is_marked_after(WRITER, "second")
+    _, updated, decided = outbox_events()
+    assert updated.data["edited_by_staff"]
+    assert [decided.data[name] for name in ("action", "article_id", "staff_id", "reason")] == ["edit", "5", "9", "typo"]
+    for hidden in (True, False):
+        moderation.comment_hide(comment_id=comment.id, by=STAFF, hidden=hidden, reason="spam")
+    assert outbox_events()[-2].data["edited_by_staff"]
+    assert not is_marked_after(WRITER, "third")
+    assert outbox_events()[-1].type == "comment.updated"

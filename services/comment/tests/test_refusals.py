@@ -19,7 +19,7 @@ def write(parent_id: int | None = None) -> int:
 def test_permission_errors_say_who_may_do_the_action() -> None:
     comment_id = write()
     for action, message in [
-        (partial(services.comment_update, content="new"), "only its author may change a comment"),
+        (partial(services.comment_update, content="new"), "only its author and staff may change a comment"),
         (services.comment_delete, "only its author and staff may delete a comment"),
         (partial(moderation.comment_hide, hidden=True, reason="why"), "only staff may hide comments and show them again"),
     ]:

@@ -72,7 +72,7 @@ class Board:
         self._made[article_id] = self._article("article.created", article_id, **fields)
         return article_id
 
-    def edit_post(self, article_id: str, **changes: str) -> None:
+    def edit_post(self, article_id: str, **changes: Any) -> None:
         """Edit a post. This also restores a hidden one."""
         fields = self._made[article_id].data | changes | {"modified_at": self._time()[1]}
         self._article("article.updated", fields.pop("article_id"), **fields)
@@ -101,8 +101,8 @@ class Board:
     def _ids(self, comment_id: str) -> dict[str, str]:
         return {"comment_id": comment_id, "article_id": self._made[comment_id].subject}
 
-    def edit_comment(self, comment_id: str, content: str) -> None:
-        self._comment("comment.updated", self._ids(comment_id) | {"content": content, "modified_at": self._time()[1]})
+    def edit_comment(self, comment_id: str, content: str, **more: Any) -> None:
+        self._comment("comment.updated", self._ids(comment_id) | more | {"content": content, "modified_at": self._time()[1]})
 
     def remove_comment(self, comment_id: str) -> None:
         self._comment("comment.deleted", self._ids(comment_id))

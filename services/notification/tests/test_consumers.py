@@ -58,6 +58,18 @@ def test_recipients_of_a_text_are_limited_across_its_edits(board: Any) -> None:
     assert Notification.objects.count() == RECIPIENTS_MAX
 
 
+def test_a_correction_keeps_the_writers_mentions_and_adds_none(board: Any) -> None:
+    post = board.post(MINJI, "@jun come on Friday")
+    comment = board.comment(MINJI, post, "@jun come on Friday")
+    board.remove_post(post, hidden=True)
+    board.edit_post(post, content="@jun come on Monday with @철수", edited_by_staff=True)
+    board.edit_comment(comment, "@jun come on Monday with @철수", edited_by_staff=True)
+    board.deliver(board.republished(board.log))
+    assert (board.summary(JUN), board.summary(CHULSU)) == ([("mention", 2, False)], [])
+    board.edit_comment(comment, "Yes, with @철수")
+    assert board.summary(CHULSU) == [("mention", 1, False)]
+
+
 def test_member_who_takes_a_name_later_is_not_notified_of_older_mentions(board: Any) -> None:
     board.post(MINJI, "@철수 @영희")
     board.leave(CHULSU)

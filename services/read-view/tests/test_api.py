@@ -58,6 +58,7 @@ def test_article_response_has_its_counts_and_source_headers(web: Client, feed, n
         "pinned": False,
         "moderation_version": 0,
         "has_poll": False,
+        "edited_by_staff": False,
         "like_count": 1,
         "like_version": 1,
         "comment_count": 1,

@@ -105,6 +105,7 @@ def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
             "pinned": history.pinned,
             "moderation_version": history.moderation_version,
             "has_poll": False,
+            "edited_by_staff": False,
             "like_count": history.like_count,
             "like_version": history.like_version,
             "comment_count": history.comment_count,

@@ -38,6 +38,7 @@ class Text:
     created_at: datetime | None = None
     beginning: str | None = None
     content: str = ""
+    edited_by_staff: bool = False
 
 
 @dataclass
@@ -81,6 +82,7 @@ class Causes:
         if version >= text.version:
             content = data.get("content")
             text.version = version
+            text.edited_by_staff = data.get("edited_by_staff", False)
             text.beginning = None if content is None else data.get("title") or " ".join(content[:BEGINNING].split())
             whole = f"{data.get('title', '')}\n{content or ''}"
             text.content = whole if re.search("[@＠]", whole) else ""

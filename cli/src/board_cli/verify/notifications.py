@@ -83,7 +83,8 @@ def _required_by_texts(causes: Causes, sent_to_renamed: set[Cause]) -> Iterator[
             continue
         recipients = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
         has_plain_mentions = text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content)
-        if has_plain_mentions and key not in sent_to_renamed:
+        # A mention that staff have added notifies nobody.
+        if has_plain_mentions and not text.edited_by_staff and key not in sent_to_renamed:
             mentions = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
             recipients |= {user_id for user_id, named_at in mentions if named_at <= text.created_at}
         yield from ((user_id, key) for user_id in recipients if user_id and user_id != text.writer_id)

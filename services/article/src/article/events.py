@@ -39,6 +39,8 @@ def _written(article: Article, reading: str) -> types.Written:
         "modified_at": format_time(article.modified_at),
         "version": article.version,
     }
+    if article.edited_by_staff:
+        data["edited_by_staff"] = True
     if article.has_poll:
         data["has_poll"] = True
         data["poll_text"] = poll_text(article.poll)

@@ -59,6 +59,7 @@ class Article(models.Model):
     writer_id = models.BigIntegerField()  # Not a foreign key, because the accounts are in the database of the web service.
     created_at = models.DateTimeField()
     modified_at = models.DateTimeField()
+    edited_by_staff = models.BooleanField(default=False, db_default=False)  # Whether the last edit was not by its author.
     version = models.PositiveBigIntegerField(default=1)
     like_count = models.PositiveBigIntegerField(default=0)
     like_version = models.PositiveBigIntegerField(default=0)

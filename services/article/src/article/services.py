@@ -119,38 +119,59 @@ def article_update(
     content: str | None = None,
     version: int | None = None,
     poll: Poll | EllipsisType | None = ...,
+    reason: str = "",
     **optional_fields: Any,
 ) -> Article:
     """Replace the texts and the poll if they are given, and publish the article's new state. None removes the poll.
 
-    `version` is the version that the author was editing; without it the last edit wins. `optional_fields` are any further texts
-    and attributes of `board_events.fields`.
+    `version` is the version that the caller was editing; without it the last edit wins. `optional_fields` are any further texts
+    and attributes of `board_events.fields`. If staff change somebody else's article, `reason` goes into the moderation log.
 
-    Raises NotFound if there is no such article, PermissionDenied if the caller is not its author, ArticleLocked if staff have
-    locked it and the author is not staff, and VersionChanged if `version` is not the current one.
+    Raises NotFound if there is no such article, PermissionDenied or ArticleLocked if the caller may not edit it, and
+    VersionChanged if `version` is not the current one.
     """
     _require_declared(optional_fields)
+    given = {"title": title, "content": content, **optional_fields}
+    # None leaves a text as it is, but clears an attribute.
+    changes = {name: value for name, value in given.items() if value is not None or name in POST_ATTRIBUTES}
+    decision = log.draft("edit", log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
     with unit_of_work():
         article = article_for_update(article_id)
-        audiences.require_readable(article, by)
-        if article.writer_id != by.id:
-            raise PermissionDenied("only its author may change an article")
-        if article.locked and not by.is_staff:
-            raise ArticleLocked(f"article {article_id} was locked by staff")
+        _require_editable(article, by)
         if version is not None and article.version != version:
             raise VersionChanged(article)
         if poll is not ...:
             polls.require_allowed(article.poll, poll, has_votes=article.count_voters() > 0)
-            article.poll = poll
-        for name, value in {"title": title, "content": content, **optional_fields}.items():
-            if value is not None or name in POST_ATTRIBUTES:  # None leaves a text as it is, but clears an attribute.
-                setattr(article, name, value)
+            changes["poll"] = poll
+        is_correction = article.writer_id != by.id
+        # Saving an unchanged article must neither set nor clear `edited_by_staff`.
+        if (is_correction or article.edited_by_staff) and _has_values(article, changes):
+            return article
+        for name, value in changes.items():
+            setattr(article, name, value)
+        article.edited_by_staff = is_correction
         article.version += 1
         article.modified_at = now()
         article.save()
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
         polls.recount_if_reopened(article)
+        if is_correction:
+            decision_record(decision)
     return article
+
+
+def _require_editable(article: Article, by: Caller) -> None:
+    audiences.require_readable(article, by)
+    if article.writer_id != by.id and not by.is_staff:
+        raise PermissionDenied("only its author and staff may change an article")
+    if article.writer_id != by.id and _has_values(article, _empty_values()):
+        raise PermissionDenied("staff may not change an article that its author has emptied")
+    if article.locked and not by.is_staff:
+        raise ArticleLocked(f"article {article.id} was locked by staff")
+
+
+def _has_values(article: Article, values: dict[str, Any]) -> bool:
+    return all(getattr(article, name) == value for name, value in values.items())
 
 
 def _require_declared(fields: dict[str, Any]) -> None:
@@ -189,7 +210,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
             raise PermissionDenied("only its author may empty an article")
         empty_values = _empty_values()
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
-        if all(getattr(article, name) == value for name, value in empty_values.items()):
+        if _has_values(article, empty_values):
             return
         for name, value in empty_values.items():
             setattr(article, name, value)
@@ -208,7 +229,7 @@ def _empty_values() -> dict[str, Any]:
     """Return what an emptied article has in place of everything that its author wrote or chose."""
     new_article = Article()
     attributes = {name: getattr(new_article, name) for name in POST_ATTRIBUTES}
-    return dict.fromkeys(POST_TEXTS, "") | attributes | {"title": EMPTY_TITLE, "poll": None}
+    return dict.fromkeys(POST_TEXTS, "") | attributes | {"title": EMPTY_TITLE, "poll": None, "edited_by_staff": False}
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:

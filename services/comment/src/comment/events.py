@@ -22,11 +22,14 @@ def created(comment: Comment, thread: Thread) -> NewEvent:
         "article_id": str(comment.article_id),
         "parent_id": str(comment.parent_id) if comment.parent_id is not None else None,
         "writer_id": str(comment.writer_id),
-        **comment_texts(vars(comment)),
+        "content": comment.content,
         "created_at": format_time(comment.created_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
     }
+    if comment.edited_by_staff:
+        data["edited_by_staff"] = True
+    data = {**data, **comment_texts(vars(comment))}  # This adds any optional texts.
     return _event(types.CREATED, thread, data)
 
 
@@ -37,11 +40,14 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
     data: types.Updated = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
-        **comment_texts(vars(comment)),
+        "content": comment.content,
         "modified_at": format_time(comment.modified_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
     }
+    if comment.edited_by_staff:
+        data["edited_by_staff"] = True
+    data = {**data, **comment_texts(vars(comment))}  # This adds any optional texts.
     return _event(types.UPDATED, thread, data)
 
 

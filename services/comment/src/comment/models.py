@@ -53,6 +53,7 @@ class Comment(models.Model):
     writer_id = models.BigIntegerField()
     created_at = models.DateTimeField()
     modified_at = models.DateTimeField(null=True)  # The time of its last edit; null if it was never edited.
+    edited_by_staff = models.BooleanField(default=False, db_default=False)  # Whether the last edit was not by its author.
     version = models.PositiveBigIntegerField(db_default=1, default=1)  # Counts the changes of its text.
     deleted = models.BooleanField(default=False)
     # Why staff have hidden it; empty if it is public. A hidden comment keeps its place in the thread, and is not counted.

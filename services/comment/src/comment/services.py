@@ -65,23 +65,29 @@ def comment_create(
     return comment
 
 
-def comment_update(*, comment_id: int, content: str, by: Caller, version: int | None = None) -> Comment:
-    """Replace the text of a comment. `version` is the version that the author was editing. An unchanged text is ignored.
+def comment_update(*, comment_id: int, content: str, by: Caller, version: int | None = None, reason: str = "") -> Comment:
+    """Replace the text of a comment. `version` is the version that the caller was editing. An unchanged text is ignored.
 
-    Raises NotFound, PermissionDenied if the caller is not the author, and VersionChanged if `version` is not the current one.
+    If staff change somebody else's comment, `reason` goes into the moderation log. Raises NotFound, PermissionDenied if the
+    caller is neither its author nor staff, and VersionChanged if `version` is not the current one.
     """
+    decision = log.draft("edit", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
-        if comment.writer_id != by.id:
-            raise PermissionDenied("only its author may change a comment")
+        if comment.writer_id != by.id and not by.is_staff:
+            raise PermissionDenied("only its author and staff may change a comment")
         if comment.content != content:
             if version is not None and comment.version != version:
                 raise VersionChanged(comment)
             comment.content, comment.modified_at, comment.version = content, now(), comment.version + 1
-            comment.save(update_fields=["content", "modified_at", "version"])
+            comment.edited_by_staff = comment.writer_id != by.id
+            comment.save(update_fields=["content", "modified_at", "version", "edited_by_staff"])
             thread.change()
             thread.save()
             publish(events.updated(comment, thread), time=comment.modified_at)
+            if comment.edited_by_staff:
+                decision.article_id = comment.article_id
+                decision_record(decision)
     return comment
 
 

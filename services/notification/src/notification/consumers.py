@@ -34,7 +34,7 @@ before_handlers.connect(locking.lock_for)  # Each transaction first locks the ar
 def article_written(event: Envelope[article.Written]) -> None:
     data = event.data
     origin = Origin(data["writer_id"], data["created_at"])
-    content = Content(data["content"], data["modified_at"], title=data["title"], board_id=data["board_id"])
+    content = Content(data["content"], data["modified_at"], data["title"], data["board_id"], data.get("edited_by_staff", False))
     store_text(make_notifier(), event, origin, content)
 
 
@@ -42,12 +42,15 @@ def article_written(event: Envelope[article.Written]) -> None:
 def comment_created(event: Envelope[comment.Created]) -> None:
     data = event.data
     origin = Origin(data["writer_id"], data["created_at"], data["parent_id"])
-    store_text(make_notifier(), event, origin, Content(data["content"], data["created_at"]))
+    content = Content(data["content"], data["created_at"], edited_by_staff=data.get("edited_by_staff", False))
+    store_text(make_notifier(), event, origin, content)
 
 
 @group.handles(comment.UPDATED)
 def comment_updated(event: Envelope[comment.Updated]) -> None:
-    store_text(make_notifier(), event, origin=None, content=Content(event.data["content"], event.data["modified_at"]))
+    data = event.data
+    content = Content(data["content"], data["modified_at"], edited_by_staff=data.get("edited_by_staff", False))
+    store_text(make_notifier(), event, origin=None, content=content)
 
 
 @group.handles(article.HIDDEN)

@@ -31,6 +31,7 @@ class Content:
     written_at: str
     title: str = ""
     board_id: str = ""
+    edited_by_staff: bool = False
 
 
 def text_key(event: Envelope) -> str:  # The key of the event's `Text`, such as "comment:17".
@@ -116,8 +117,18 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
         text.mentions.filter(word__in=removed_words).delete()
     if kept is not None and (new_words := [word for word in words if word not in stored_words]):
         at = datetime.fromisoformat(kept.written_at)
-        Mention.objects.bulk_create(resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words]))
+        new_mentions = resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words])
+        Mention.objects.bulk_create(_made_by_writer(text, new_mentions) if kept.edited_by_staff else new_mentions)
     return bool(words)
+
+
+def _made_by_writer(text: Text, new_mentions: list[Mention]) -> list[Mention]:
+    """Drop the mentions that staff have added, because their notifications would name the text's writer as the sender.
+
+    The writer's own mention also looks new if staff have changed the words behind the name, or have restored a hidden text.
+    """
+    notified_ids = set(Notification.objects.filter(cause=text.key, kind=Kind.MENTION).values_list("recipient_id", flat=True))
+    return [mention for mention in new_mentions if mention.member_id in notified_ids]
 
 
 def resolve_members(mention_rows: list[Mention]) -> list[Mention]:

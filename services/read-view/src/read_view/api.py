@@ -54,6 +54,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     writer_name = serializers.CharField(allow_null=True)
     created_at = serializers.CharField()
     modified_at = serializers.CharField()
+    edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
     version = serializers.IntegerField()
     locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
     pinned = serializers.BooleanField()

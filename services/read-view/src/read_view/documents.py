@@ -26,6 +26,7 @@ class Content(Part, PostAttributes, total=False):
     writer_id: str
     created_at: str
     modified_at: str
+    edited_by_staff: bool
     has_poll: bool
     excerpt: str
     picture: str

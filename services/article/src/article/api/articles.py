@@ -75,6 +75,7 @@ class ArticleFields(serializers.Serializer[Article]):
     writer_id = IdField()
     created_at = TimeField()
     modified_at = TimeField()
+    edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
     version = serializers.IntegerField()
     like_count = serializers.IntegerField()
     like_version = serializers.IntegerField()
@@ -109,7 +110,7 @@ class ArticleCreateInput(WriterInput):
     poll = PollFields(allow_null=True, required=False)
 
 
-class ArticleUpdateInput(WriterInput):
+class ArticleUpdateInput(WriterInput, ReasonInput):
     title = TextField(max_length=TITLE_MAX, required=False)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
     poll = PollFields(allow_null=True, required=False, help_text="Replaces the whole poll; null removes it.")
@@ -297,7 +298,10 @@ class ArticleView(APIView):
 
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
     def patch(self, request: Request, article_id: int) -> Response:
-        """Change an article. For its author; 403 while it is locked. 409 when `version` is given and is not the present one."""
+        """Change an article. For its author and staff. Only an edit of somebody else's article is logged, with `reason`.
+
+        403 for members while it is locked. 409 when `version` is given and is not the present one.
+        """
         fields = ArticleUpdateInput.read(request)
         try:
             article = services.article_update(article_id=article_id, by=caller_of(request), **fields)

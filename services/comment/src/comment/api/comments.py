@@ -42,6 +42,7 @@ class CommentOutput(serializers.Serializer[Comment]):
     writer_id = IdField()
     created_at = TimeField()
     modified_at = TimeField(allow_null=True, help_text="The time of its last edit; null if it was never edited.")
+    edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
     version = serializers.IntegerField()
     depth = serializers.IntegerField()
     deleted = serializers.BooleanField()
@@ -56,7 +57,7 @@ class CommentInput(WriterInput):
     content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
 
 
-class CommentUpdateInput(CommentInput):
+class CommentUpdateInput(CommentInput, ReasonInput):
     version = serializers.IntegerField(
         min_value=1, required=False, help_text="The expected version; the change fails if it differs."
     )
@@ -221,7 +222,10 @@ class CommentView(APIView):
 
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
-        """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
+        """Change the text of a comment. For its author and staff. Only an edit of somebody else's is logged, with `reason`.
+
+        409 when `version` is given and is not the present one.
+        """
         fields = CommentUpdateInput.read(request)
         _accessible_comment(request, comment_id, to_write=True)
         try:
