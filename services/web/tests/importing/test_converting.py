@@ -244,12 +244,12 @@ def test_own_words_outlast_a_long_quotation(board, answer, note):
 
 
 def test_files_of_any_kind_and_number_are_kept(board):
-    names = ["agm.ics", *(f"{number}.txt" for number in range(21))]
+    names = ["agm.vcs", *(f"{number}.txt" for number in range(21))]
     for name in names:
         (board.work / name).write_text(name)
-    board.run(line(id=1, text="See [the date](agm.ics).", markdown=True, files=names))
+    board.run(line(id=1, text="See [the date](agm.vcs).", markdown=True, files=names))
     assert board.text("See [the date](/files/").content.count("/files/") == 21
-    assert zipfile.ZipFile(io.BytesIO(stored_bytes("agm.ics.zip"))).read("agm.ics") == b"agm.ics"
+    assert zipfile.ZipFile(io.BytesIO(stored_bytes("agm.vcs.zip"))).read("agm.vcs") == b"agm.vcs"
     assert zipfile.ZipFile(io.BytesIO(stored_bytes("more-files.zip"))).namelist() == ["1 19.txt", "2 20.txt"]
 
 
@@ -274,7 +274,7 @@ def test_file_beyond_the_quota_is_named_and_comes_with_the_next_import(board, se
 def test_dry_run_gives_the_same_report_and_writes_nothing(board, settings):
     settings.PICTURE_QUOTA_MB = 1
     Image.new("RGB", (8, 8)).save(board.work / "map.png")
-    files = {"agm.ics": b"May", "empty.txt": b"", "a.pdf": b"a" * 600_000, "b.pdf": b"b" * 600_000, "torn.jpg": b"\xff\xd8\xff"}
+    files = {"agm.vcs": b"May", "empty.txt": b"", "a.pdf": b"a" * 600_000, "b.pdf": b"b" * 600_000, "torn.jpg": b"\xff\xd8\xff"}
     for name, data in files.items():
         (board.work / name).write_bytes(data)
     archive = line(id=1, files=["map.png", *files]) + line(id=2, parent=1, text="word " * 900) + line(id=3, parent=9) + "{\n"

@@ -79,6 +79,15 @@ def test_file_with_a_decomposed_name_is_downloadable_by_the_readers_of_its_post(
     assert guest.client.get(path, headers={"If-None-Match": response["ETag"]}).status_code == 404
 
 
+def test_a_calendar_is_downloaded_as_it_was_saved(mina: Visitor, guest: Visitor) -> None:
+    saved = "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nSUMMARY:총회\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n".encode("utf-8-sig")
+    mina.post("/b/free/new", board="free", title="AGM", content="", files=SimpleUploadedFile("AGM.ICS", saved))
+    (path,) = stored()
+    response = guest.client.get(path)
+    assert (response.getvalue(), response["Content-Type"]) == (saved, "text/calendar")
+    assert (response["Content-Disposition"], response["X-Content-Type-Options"]) == ('attachment; filename="AGM.ICS"', "nosniff")
+
+
 def test_a_refused_file_keeps_the_text_and_lists_the_allowed_types(mina: Visitor) -> None:
     page = mina.post("/b/free/new", board="free", title="t", content="긴 글", files=SimpleUploadedFile("a.html", b"<p>"))
     assert page.status == 422 and "PDF, HWP, HWPX" in page.text and "긴 글</textarea>" in page.html and not stored()

@@ -27,7 +27,7 @@ _BARE = re.compile(  # A URL with a scheme, a mail address, or a site without a 
 )
 _WITHOUT_SCHEME = re.compile(rf"(?i:{_ANY_LABELS}[\w-]{{1,63}}\.(?P<top>[a-z]{{2,24}}|한국)){_PORT}(?P<rest>[/?#]|$)")
 _FILE_ENDINGS = {  # `notes.md` is a file, not a site, unless a slash follows.
-    *("md", "py", "js", "ts", "sh", "rs", "go", "java", "txt", "html", "json", "xml", "yml", "yaml", "toml", "csv", "log"),
+    *("md", "py", "js", "ts", "sh", "rs", "go", "java", "txt", "html", "json", "xml", "yml", "yaml", "toml", "csv", "ics", "log"),
     *("pdf", "hwp", "hwpx", "doc", "docx", "xls", "xlsx", "ppt", "pptx", "zip", "exe", "png", "jpg", "jpeg", "gif", "svg"),
 }
 _ALLOWED = re.compile(r"(?i:https?://[^/?#]|mailto:.)|/(?!/)|#.")  # A URL, a mail address, a local path or a #fragment.

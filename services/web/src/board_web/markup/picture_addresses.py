@@ -34,6 +34,7 @@ FILE_MEDIA_TYPES = {
     "txt": "text/plain",
     "zip": "application/zip",
     "gpx": "application/gpx+xml",
+    "ics": "text/calendar",
 }
 _FILE_ADDRESS = re.compile(rf"{FILE_PREFIX}({ID})\.({'|'.join(FILE_MEDIA_TYPES)})(?![a-z])")
 # Characters in a label that Markdown or mentions would interpret, except _ within a word. pictures.js has a copy.

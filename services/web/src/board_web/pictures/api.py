@@ -182,7 +182,7 @@ class FilesView(UploadView):
 
     @extend_schema(request=FILE_BODY, parameters=[NAME, KEY], responses={201: FileOutput})
     def post(self, request: Request) -> Response:
-        """Add a PDF, HWP, Office, text, ZIP or GPX file of at most 100 MB: as the body, or as the multipart field `file`.
+        """Add a PDF, HWP, Office, text, ZIP, GPX or ICS file of at most 100 MB: as the body, or as the multipart field `file`.
 
         It is stored unchanged, and removed after two days unless a text of its owner links it.
         """
