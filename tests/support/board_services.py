@@ -456,16 +456,13 @@ class BoardServices:
             return self._poll(article, asked)
         if parts[1:]:
             return self._like(article, str(asked.caller.id), asked.method)
-        if (
-            asked.method != "GET"
-            and str(asked.caller.id) != article["writer_id"]
-            and not (asked.method == "DELETE" and asked.caller.is_staff)
-        ):
+        if asked.method != "GET" and str(asked.caller.id) != article["writer_id"] and not asked.caller.is_staff:
             raise Refusal(403, "permission_denied")
         if asked.method == "PATCH":
             if asked.body.get("version", article["version"]) != article["version"]:
                 raise Refusal(409, "conflict", current=article)
             article |= asked.body | {"version": article["version"] + 1}
+            article["edited_by_staff"] = str(asked.caller.id) != article["writer_id"]
             article["modified_at"] = format_time(datetime.now(UTC))
         if asked.method == "DELETE":
             self.now.deleted.add(article["id"])
@@ -584,7 +581,7 @@ class BoardServices:
     def _change_comment(self, comment: Json, asked: Question) -> None:
         if asked.method == "GET":
             return
-        if asked.method == "PATCH" and str(asked.caller.id) != comment["writer_id"]:
+        if asked.method == "PATCH" and str(asked.caller.id) != comment["writer_id"] and not asked.caller.is_staff:
             raise Refusal(403, "permission_denied")
         self.now.comment_versions[comment["article_id"]] += 1
         if asked.method == "DELETE":
@@ -593,7 +590,8 @@ class BoardServices:
             if asked.body.get("version", comment["version"]) != comment["version"]:
                 raise Refusal(409, "conflict", current=comment)
             now = format_time(datetime.now(UTC))
-            comment |= {"content": asked.body["content"], "modified_at": now, "version": comment["version"] + 1}
+            comment |= asked.body | {"modified_at": now, "version": comment["version"] + 1}
+            comment["edited_by_staff"] = str(asked.caller.id) != comment["writer_id"]
 
     def _comments_by(self, writer_id: str, query: dict[str, str]) -> Json:
         written = [comment for thread in self.now.comments.values() for comment in thread if comment["writer_id"] == writer_id]

@@ -178,13 +178,12 @@ def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: B
 
 
 @pytest.mark.full
-def test_only_the_author_can_edit_a_comment(join: Join, services: BoardServices) -> None:
-    minji, staff, article = join("minji"), join("mod", is_staff=True), services.article()
+def test_the_author_can_edit_a_comment_and_no_other_member(join: Join, services: BoardServices) -> None:
+    minji, other, article = join("minji"), join("jun"), services.article()
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
     path, article_path = f"/c/{comment['id']}/edit", f"/a/{article['id']}"
-    # Staff may delete a comment, but not edit it.
-    assert path not in staff.get(article_path).html and staff.get(path).status == 403
-    assert staff.post(path, form_at="/settings", content="다른 말", version=1).status == 422
+    assert path not in other.get(article_path).html and other.get(path).status == 403
+    assert other.post(path, form_at="/settings", content="다른 말", version=1).status == 422
     assert path in minji.get(article_path).html and "실수</textarea>" in minji.get(path).html
     assert minji.post(path, content=" ").status == 422
     services.down = {"comment"}

@@ -302,9 +302,11 @@ def comment_write(user: User, *, article_id: int | str, parent_id: str | None, c
     return new_comment
 
 
-def comment_edit(user: User, comment_id: int, *, content: str, version: int | None) -> None:
+def comment_edit(user: User, comment_id: int, *, content: str, version: int | None, reason: str = "") -> None:
     """Edit a comment. Raises Refused with 409 if its text and version have changed meanwhile."""
     body = {"content": content} | ({} if version is None else {"version": version})
+    if reason:
+        body["reason"] = reason
     ask("PATCH", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, body=body)
 
 

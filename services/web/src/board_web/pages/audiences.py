@@ -64,9 +64,9 @@ class Warnings(NamedTuple):
 class Readers:
     """Checks one author's texts for one audience. All texts of a page share one limit on requests to the services."""
 
-    def __init__(self, request: HttpRequest, writer: User, audience: str) -> None:
+    def __init__(self, request: HttpRequest, writer: User, audience: str, author_id: int | None = None) -> None:
         self._request, self._writer, self._audience = request, writer, audience
-        self._visibility = Visibility(writer, replace(reader.scope(), audience=audience))  # Which files this audience may open.
+        self._visibility = Visibility(writer, replace(reader.scope(), audience=audience), author_id)  # Which files they may open.
 
     def warnings(self, content: str, title: str = "") -> Warnings:
         sentences = []

@@ -11,6 +11,7 @@ from django.shortcuts import render
 
 from board_web.accounts.models import User
 from board_web.pages.audiences import Readers, Warnings
+from board_web.pages.corrections import Correction
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page
 
@@ -28,12 +29,15 @@ def preview_of(request: HttpRequest, form: Form) -> str | None:
 class Composer:
     """Decides whether a submitted text may be published. `audience` is who will read it, or None if that is unknown."""
 
-    def __init__(self, request: HttpRequest, user: User, form: Form, audience: str | None) -> None:
+    def __init__(
+        self, request: HttpRequest, user: User, form: Form, audience: str | None, correction: Correction | None = None
+    ) -> None:
         self._request, self._audience, self._warnings = request, audience, Warnings([])
         is_valid = form.is_valid()
         if form.is_bound and audience is not None:
             texts = form.cleaned_data
-            self._warnings = Readers(request, user, audience).warnings(texts.get("content", ""), texts.get("title", ""))
+            readers = Readers(request, user, audience, correction.author_id if correction else None)
+            self._warnings = readers.warnings(texts.get("content", ""), texts.get("title", ""))
         is_sent = is_valid and PREVIEW not in request.POST
         has_unseen_warnings = bool(self._warnings.sentences) and self._warnings.digest not in request.POST.getlist(WARNED)
         self._is_held = is_sent and has_unseen_warnings  # The text is valid, but waits for the author's confirmation.

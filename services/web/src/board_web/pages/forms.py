@@ -17,7 +17,7 @@ from board_web.accounts.names import TYPED_MAX
 from board_web.mail import smtp
 from board_web.mail.forms import offer
 from board_web.pages.poll_form import PollForm
-from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
+from board_web.ui.forms import EmailField, Form, ReasonForm, TextField, WholeField, explain
 
 
 class ContentField(TextField):
@@ -135,6 +135,10 @@ class EditForm(PostForm):
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1)
 
 
+class CorrectionForm(EditForm):
+    reason = ReasonForm.base_fields["reason"]
+
+
 class CommentForm(Form):
     key = KeyField()
     content = ContentField(label=_("Your comment"), max_length=COMMENT_MAX, rows=4)
@@ -144,3 +148,7 @@ class CommentEditForm(Form):
     # Optional, because pages rendered by the previous release do not send it.
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
     content = ContentField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
+
+
+class CommentCorrectionForm(CommentEditForm):
+    reason = ReasonForm.base_fields["reason"]

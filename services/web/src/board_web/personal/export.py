@@ -36,8 +36,8 @@ from board_web.visits.models import Visit
 from board_web.visits.recording import visits
 
 # The exported fields of each kind of item.
-POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count", "hidden_reason", "poll")
-COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "hidden_reason")
+POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "edited_by_staff", "like_count", "hidden_reason", "poll")
+COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "edited_by_staff", "hidden_reason")
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
 FOLLOW = ("article_id", "board_id", "following", "since")
@@ -159,8 +159,8 @@ def _fields(pages: Iterable[Iterable[Mapping[str, Any]]], names: tuple[str, ...]
 
 
 def _pick(item: Mapping[str, Any], names: tuple[str, ...]) -> Json:
-    """Pick these fields of an item. Optional text fields, which an older release of a service omits, default to empty."""
-    defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
+    """Pick these fields of an item. Those that an older release of a service omits default to empty."""
+    defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "") | {"edited_by_staff": False}
     return {name: item[name] if name in item else defaults[name] for name in names}
 
 

@@ -46,6 +46,7 @@ class ExportedPost(serializers.Serializer[Any]):
     board = serializers.CharField(allow_null=True, help_text="The board's slug.")
     created_at = TimeField()
     modified_at = TimeField()
+    edited_by_staff = serializers.BooleanField()
     like_count = serializers.IntegerField()
     hidden_reason = serializers.CharField()
     poll = ExportedPoll(allow_null=True)
@@ -62,6 +63,7 @@ class ExportedComment(serializers.Serializer[Any]):
     parent_id = IdField(allow_null=True)
     created_at = TimeField()
     modified_at = TimeField(allow_null=True)
+    edited_by_staff = serializers.BooleanField()
     hidden_reason = serializers.CharField()
 
     def get_fields(self) -> dict[str, Any]:

@@ -8,7 +8,7 @@ import logging
 import secrets
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
 from django.conf import settings
@@ -65,6 +65,22 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
     with _within_limits(owner):
         attachment = Picture(id=file_id, owner=owner, width=0, height=0, ending=extension, name=name)
         return _store(attachment, {attachment.address.path: File(upload.file, "attachment")})
+
+
+def copy_add(owner: User, original: Picture) -> Picture:
+    """Give `owner` a copy of somebody else's upload. A second call returns the same copy. Raises NotTaken or OSError."""
+    copy_id = salted_hmac("picture copy", f"{owner.id} {original.id}", algorithm="sha256").hexdigest()[:ID_LENGTH]
+    if (known := Picture.objects.filter(id=copy_id).first()) is not None:
+        return known
+    copy = Picture(
+        id=copy_id, owner=owner, width=original.width, height=original.height, ending=original.ending, name=original.name
+    )
+    sources = {copy.address.page_path: original.address.page_path, copy.address.path: original.address.path}
+    with ExitStack() as files:
+        versions = {
+            path: files.enter_context(default_storage.open(original.file_name(source))) for path, source in sources.items()
+        }
+        return _store(copy, versions)
 
 
 def find_stored(owner: User, upload: "UploadedFile[Any]", name: str, key: str) -> Picture | None:

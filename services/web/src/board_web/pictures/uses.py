@@ -84,8 +84,9 @@ def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bo
 class Visibility:
     """Finds links to uploads that a text's readers could not open, to warn its `writer`. `scope` has the readers' boards."""
 
-    def __init__(self, writer: User, scope: Scope) -> None:
-        self._writer, self._scope, self._lookups = writer, scope, 0
+    def __init__(self, writer: User, scope: Scope, author_id: int | None = None) -> None:
+        """`author_id` is given if the writer is staff, and corrects a text of that author."""
+        self._owner_ids, self._scope, self._lookups = {writer.id, author_id}, scope, 0
         self._is_open: dict[tuple[int, str], bool] = {}  # Whether they may see a picture, by owner id and picture id.
 
     def closed_among(self, addresses: Collection[picture_addresses.Address]) -> list[picture_addresses.Address]:
@@ -95,7 +96,7 @@ class Visibility:
         return [address for address in addresses if address not in by_address or not self._may_open(by_address[address])]
 
     def _may_open(self, picture: Picture) -> bool:
-        if picture.owner_id == self._writer.id:
+        if picture.owner_id in self._owner_ids:
             return True
         key = picture.owner_id, picture.id
         if key not in self._is_open and self._lookups < LOOKUPS_MAX:

@@ -75,6 +75,7 @@ COMMENT = (
     "by_imported_author",
     "picture_hash",
     "modified_at",
+    "edited_by_staff",
     "deleted",
     "hidden_reason",
     "is_blocked",
@@ -183,7 +184,7 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
     permissions = (
         ("may_reply", is_writable),
         ("may_quote", is_writable and reader.is_authenticated),
-        ("may_edit", is_writable and is_mine),
+        ("may_edit", not is_closed if reader.is_staff else is_writable and is_mine),
         ("may_delete", is_mine or reader.is_staff),
         ("may_report", reader.is_authenticated and not is_mine and not reader.is_staff),
         ("may_moderate", reader.is_staff),

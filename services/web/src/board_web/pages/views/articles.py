@@ -30,7 +30,8 @@ from board_web.moderation.models import Kind
 from board_web.notifications.clearing import clear_thread
 from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
-from board_web.pages.forms import ArticleForm, CommentForm, EditForm
+from board_web.pages.corrections import correction_of
+from board_web.pages.forms import ArticleForm, CommentForm, CorrectionForm, EditForm
 from board_web.pages.poll_form import initial_of
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import option_label
@@ -159,20 +160,23 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
 @signed_in
 def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Edit a post. After a conflicting edit, the other version is shown below the form, and submitting again replaces it."""
-    newer_version = None
-    if request.method != "POST":
+    newer_version = correction = None
+    if request.method != "POST" or user.is_staff:  # The article service itself checks what a member submits.
         article = board.article_source(article_id, user)  # From the article service, which never lags.
-        if article["writer_id"] != str(user.id):
-            raise PermissionDenied
-        form = EditForm(initial=dict(article) | initial_of(article.get("poll")))
+        correction = correction_of(article, user)
+    form_class = CorrectionForm if correction else EditForm
+    if request.method != "POST":
+        form = form_class(initial=dict(article) | initial_of(article.get("poll")))
     else:
-        form = EditForm(request.POST)
+        form = form_class(request.POST)
         attach(request, user, form)
-    composer = Composer(request, user, form, audiences.of_post(article_id))
-    if composer.may_publish:
+    composer = Composer(request, user, form, audiences.of_post(article_id), correction)
+    if composer.may_publish and (correction is None or correction.copy_uploads(form)):
         try:
             OwnWrites(request.session).wrote(board.article_edit(user, article_id, **form.cleaned_data))
             note_posted(user, form)
+            if correction:
+                correction.note_saved()
             return see_other(reverse("pages:article", args=[article_id]))
         except Unavailable as error:
             form.add_refusal(error)
@@ -182,9 +186,9 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             if newer_version is not None and is_same_poll and post_texts(newer_version) == post_texts(form.cleaned_data):
                 return see_other(reverse("pages:article", args=[article_id]))  # The same form was sent twice.
             if newer_version is not None:
-                form = EditForm(request.POST.dict() | {"version": newer_version["version"]})
+                form = form_class(request.POST.dict() | {"version": newer_version["version"]})
             form.add_refusal(refusal)
-    return composer.page("pages/edit.html", form, article_id=article_id, newer=newer_version)
+    return composer.page("pages/edit.html", form, article_id=article_id, newer=newer_version, correction=correction)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -211,7 +215,8 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         )
     people.add_names([article])
     back = reverse("pages:article", args=[article_id])
-    return form_page(request, "pages/delete.html", form, title=article["title"], back=back, is_mine=is_mine)
+    hide_url = None if is_mine or article.get("hidden_reason") else reverse("moderation:article", args=[article_id])
+    return form_page(request, "pages/delete.html", form, title=article["title"], back=back, is_mine=is_mine, hide_url=hide_url)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -26,7 +26,8 @@ from board_web.moderation import subjects
 from board_web.moderation.models import Kind
 from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
-from board_web.pages.forms import CommentEditForm, CommentForm
+from board_web.pages.corrections import correction_of
+from board_web.pages.forms import CommentCorrectionForm, CommentEditForm, CommentForm
 from board_web.pages.read_counts import seen_by
 from board_web.pages.views.articles import COMMENTS
 from board_web.pictures.attaching import attach, note_posted
@@ -194,23 +195,26 @@ def _quoting_form(request: HttpRequest, quoted: Article | Comment, address: str)
 @signed_in
 def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """Edit a comment. After a conflicting edit, the other version is shown below the form."""
-    newer_version = None
-    if request.method != "POST":
+    newer_version = correction = None
+    if request.method != "POST" or user.is_staff:  # The comment service itself checks what a member submits.
         comment = board.comment(comment_id, user)
         if comment["deleted"]:
             raise Http404
-        if comment["writer_id"] != str(user.id):
-            raise PermissionDenied
-        form = CommentEditForm(initial=comment)
+        correction = correction_of(comment, user)
+    form_class = CommentCorrectionForm if correction else CommentEditForm
+    if request.method != "POST":
+        form = form_class(initial=comment)
     else:
-        form = CommentEditForm(request.POST)
+        form = form_class(request.POST)
         attach(request, user, form)
-    composer = Composer(request, user, form, _audience_of_comment(comment_id, user))
-    if composer.may_publish:
+    composer = Composer(request, user, form, _audience_of_comment(comment_id, user), correction)
+    if composer.may_publish and (correction is None or correction.copy_uploads(form)):
         try:
             board.comment_edit(user, comment_id, **form.cleaned_data)
             OwnWrites(request.session).comment_edited()  # Forgets the last comment's idempotency key.
             note_posted(user, form)
+            if correction:
+                correction.note_saved()
             return see_other(reverse("pages:comment", args=[comment_id]))
         except Unavailable as error:
             form.add_refusal(error)
@@ -219,9 +223,9 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
                 raise
             newer_version = refusal.problem.get("current")  # A version conflict's response includes the stored comment.
             if newer_version is not None:
-                form = CommentEditForm(form.cleaned_data | {"version": newer_version["version"]})
+                form = form_class(request.POST.dict() | {"version": newer_version["version"]})
             form.add_refusal(refusal)
-    return composer.page("pages/edit_comment.html", form, comment_id=comment_id, newer=newer_version)
+    return composer.page("pages/edit_comment.html", form, comment_id=comment_id, newer=newer_version, correction=correction)
 
 
 def _audience_of_comment(comment_id: int, user: User) -> str | None:
@@ -255,4 +259,5 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
             return see_other(_address(place, f"c{comment_id}"))
         return see_other(_address(place, "deleted", deleted=later_comments[0]["id"] if later_comments else LAST))
     back = reverse("pages:comment", args=[comment_id])
-    return form_page(request, "pages/delete.html", form, comment=comment, back=back, is_mine=is_mine)
+    hide_url = None if is_mine or comment.get("hidden_reason") else reverse("moderation:comment", args=[comment_id])
+    return form_page(request, "pages/delete.html", form, comment=comment, back=back, is_mine=is_mine, hide_url=hide_url)
