@@ -132,6 +132,7 @@ class Text:
     upload: Upload | None = None
     # The marker in its quotation, which stays when the original is edited, hidden or deleted.
     quoted: str = ""
+    edited_by_staff: bool = False
     is_hidden: bool = False
     is_deleted: bool = False
     is_imported: bool = False
@@ -190,6 +191,7 @@ class Post(Text):
 
     def empty(self) -> None:
         self.is_pinned &= not self.content
+        self.edited_by_staff = False
         self.title, self.content, self.mentioned, self.upload, self.poll = "", "", None, None, None
 
     def withdraw(self) -> None:
@@ -293,7 +295,7 @@ class Club:
         return person.is_active and self.is_listed_for(person, post) and (person.is_staff or not post.is_locked)
 
     def may_edit(self, person: Person, text: Post | Comment) -> bool:
-        if person is not text.writer or not person.is_active or not self.may_read(person, text):
+        if not self.is_writer_or_staff(person, text) or not self.may_read(person, text):
             return False
         return self.may_comment(person, text.post) if isinstance(text, Comment) else person.is_staff or not text.is_locked
 

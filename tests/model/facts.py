@@ -27,6 +27,7 @@ def of_post(post: Post, shown: Json) -> tuple[Json, Json]:
         "locked": post.is_locked,
         "pinned": post.is_pinned,
         "has_poll": post.poll is not None,
+        "edited_by_staff": post.edited_by_staff,
     }
     if post.writer.is_renamed and not post.writer.has_left:
         facts["writer_name"] = post.writer.name
@@ -52,6 +53,11 @@ def _comment_count(visit: Visit, body: Json | None) -> tuple[object, object]:
 
 def _comment_counts(visit: Visit, body: Json | None) -> tuple[object, object]:
     return body["items"][0]["comment_count"] if body else 0, len(visit.post.shown_comments) if _may_read(visit) else 0
+
+
+def _comment_mark(visit: Visit, body: Json | None) -> tuple[object, object]:
+    marks = {comment.id: comment.edited_by_staff for comment in visit.post.comments}
+    return body and body["edited_by_staff"], body and marks[body["id"]]
 
 
 def _new_comments(visit: Visit, body: Json | None) -> tuple[object, object]:
@@ -112,6 +118,7 @@ COMPARED: dict[str, Comparison] = {
     **OF_LIKES,
     **OF_COMMENTS,
     POLL: _poll,
+    "comment /v1/comments/{comment_id}": _comment_mark,
     "article /v1/writers/{writer_id}/votes": _own_votes,
     "article /v1/articles/total": _total_of("article /v1/articles"),
     "read-view /v1/articles": _total_of("read-view /v1/articles"),

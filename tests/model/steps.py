@@ -17,7 +17,7 @@ from zoneinfo import ZoneInfo
 
 import pyotp
 from board_cli.services import SERVICES
-from model import routes
+from model import corrections, routes
 from model.browser import Browser, Response
 from model.checks import eventually, expect
 from model.club import AUDIENCES, EVERYBODY, MEMBERS, ZONE, Board, Club, Comment, Person, Poll, Post, Report, Upload
@@ -230,6 +230,22 @@ class Steps:
             self.run.wait_for_events()
         self._edit(text, pick, self._mention(pick), text.upload)
 
+    @step(weight=1.5)
+    def correct_post(self, pick: Random) -> None:
+        self._correct(self._post(pick), pick)
+
+    @step(weight=1.5)
+    def correct_comment(self, pick: Random) -> None:
+        self._correct(self._comment(pick), pick)
+
+    def _correct(self, text: Post | Comment, pick: Random) -> None:
+        staff = choose(
+            pick, [person for person in self._active() if person is not text.writer and self.club.may_edit(person, text)]
+        )
+        self._edit(text, pick, text.mentioned, text.upload, by=staff)
+        self.run.observe()
+        corrections.check_mark(self.run, staff, text)
+
     @step(weight=2)
     def attach_file(self, pick: Random) -> None:
         self._attach(pick, is_picture=False)
@@ -259,7 +275,12 @@ class Steps:
         run, is_post = self.run, isinstance(text, Post)
         person, is_allowed = (by, True) if by else self._actor(pick, lambda person: self.club.may_edit(person, text))
         texts = {"title": run.marker("title"), "content": run.marker("post")} if is_post else {"content": run.marker("comment")}
+        if person is not text.writer and mentioned:
+            mentioned = text.mentioned  # Staff keep or remove the writer's mention.
         fields = texts | {"content": self._typed(texts["content"], text.post.topic, mentioned, upload)}
+        if person is not text.writer:
+            fields["reason"] = run.marker("reason")
+            fields["content"] += corrections.silent_mention(self.club, text, pick)
         page, service = (f"/a/{text.id}/edit", "article") if is_post else (f"/c/{text.id}/edit", "comment")
         form, call = None, (service, "PATCH", f"{service}s/{text.id}", fields)
         if not person.is_active or pick.random() < 0.5:
@@ -272,7 +293,15 @@ class Steps:
             vars(text).update(texts, quoted="")
             if mentioned is not former:
                 run.notifications.mention_changed(text, former)
+            self._edited(text, person, fields.get("reason", ""))
             run.touch(text)
+
+    def _edited(self, text: Post | Comment, person: Person, reason: str) -> None:
+        text.edited_by_staff = person is not text.writer
+        if text.edited_by_staff:
+            self.run.notifications.decided(text, person, reason)
+            self._reports_close(text, person)
+            corrections.check_log(self.run, person, text, reason)
 
     @step(weight=4)
     def delete_post(self, pick: Random) -> None:
@@ -394,13 +423,17 @@ class Steps:
     def _edit_poll(self, post: Post, poll: Poll | None, pick: Random, *, is_possible: bool) -> None:
         run, page = self.run, f"/a/{post.id}/edit"
         person, may_edit = self._actor(pick, lambda person: self.club.may_edit(person, post))
+        why = {} if person is post.writer else {"reason": run.marker("reason")}
+        if (why or post.edited_by_staff) and poll and post.poll and _poll_json(poll) == _poll_json(post.poll):
+            raise NothingToDo  # An edit that changes nothing neither sets nor clears the mark.
         fields = {"title": post.title, "content": self._typed(post.content, post.topic, post.mentioned, post.upload)}
         fields["version"] = run.browser_of(person).read("web", page).hidden_fields().get("version", "1")
-        form = page, fields | (self._poll_fields(poll) if poll else {"options": ""})
-        call = "article", "PATCH", f"articles/{post.id}", {"poll": poll and _poll_json(poll)}
+        form = page, fields | why | (self._poll_fields(poll) if poll else {"options": ""})
+        call = "article", "PATCH", f"articles/{post.id}", {"poll": poll and _poll_json(poll)} | why
         if run.attempt(person, form, call, is_allowed=may_edit and is_possible, pick=pick):
             post.poll = poll
             post.recount_if_reopened()
+            self._edited(post, person, why.get("reason", ""))
         run.touch(post)
 
     @step(weight=7)
@@ -642,6 +675,18 @@ class Steps:
         if text.is_hidden:
             raise NothingToDo
         text.is_hidden = self._decide(text, "hide", pick)
+
+    @step(weight=0.5)
+    def hide_instead_of_deleting(self, pick: Random) -> None:
+        text, staff = self._text(pick), self._staff(pick)
+        if text.is_hidden or staff is text.writer:
+            raise NothingToDo
+        reason = self.run.marker("reason")
+        self.run.attempt(staff, (corrections.offered_hide_url(self.run, staff, text), {"action": "hide", "reason": reason}))
+        self.run.notifications.decided(text, staff, reason)
+        self._reports_close(text, staff)
+        text.is_hidden = True
+        self.run.touch(text)
 
     @step(weight=0.5)
     def hide_reported_by_api(self, pick: Random) -> None:
