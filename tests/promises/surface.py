@@ -143,13 +143,20 @@ def _not_fewer(old: Any, new: Any) -> bool:
     return new is None or (old is not None and set(old) <= set(new))
 
 
+def _adds_alternatives(old: str, new: str) -> bool:
+    """Whether `new` is the pattern `old` with further alternatives, at its end or in a last group such as `(pdf|zip)$`."""
+    ends_with_group = re.search(r"\([\w\[\]|]+\)\$$", old) is not None
+    longer_group = re.escape(old.removesuffix(")$")) + r"\|[\w\[\]|]+\)\$"
+    return new.startswith(f"{old}|") or (ends_with_group and re.fullmatch(longer_group, new) is not None)
+
+
 # Fact -> whether its new value keeps the old one. None stands for a fact that is not stated.
 KEEPS: dict[str, Callable[[Any, Any], bool]] = {
     "required": _not_above,
     "always": lambda old, new: bool(new) or not old,
     "gives": lambda old, new: not old or (bool(new) and set(new) <= set(old)),
     # Whether one pattern includes another cannot be told here, unless it only adds alternatives.
-    "pattern": lambda old, new: new in (None, old) or (old is not None and new.startswith(f"{old}|")),
+    "pattern": lambda old, new: new in (None, old) or (old is not None and _adds_alternatives(old, new)),
     "default": lambda old, new: old in (None, new),
     "parameters": lambda old, new: old is None or (new is not None and _takes_the_same_calls(old, new)),
     **dict.fromkeys(("takes", "choices", "values"), _not_fewer),

@@ -88,6 +88,7 @@ TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
     ("narrow", "wide"),
     [
         (fields(a=TEXT), fields(a=TEXT, b=TEXT)),
+        (fields(a=TEXT | {"pattern": "^x(a|b)$"}), fields(a=TEXT | {"pattern": "^x(a|b|c)$"})),
         (fields("a", a=TEXT), fields(a=TEXT)),
         (fields(a=TEXT | {"maxLength": 5}), fields(a=TEXT | {"maxLength": 6})),
         (fields(a=TEXT | {"pattern": "^a$"}), fields(a=TEXT)),
