@@ -292,12 +292,36 @@ def test_staff_find_an_author_and_settle_a_doubtful_claim(join: Join, services: 
     assert staff.get("/mod/u/Gil Old").location == "/mod/authors?q=Gil+Old"
 
     member = confirmed_member("hiker7")
-    assert staff.post(page, member=other.id).status == 409 and names_of(member) == set()
+    assert "?to=hiker7" in staff.get(page).html and names_of(member) == set()
     assert staff.post(page, member=member.id).status == 303 and names_of(member) == {"Gil Old"}
     assert "1 imported post or comment is deleted too" in staff.get("/mod/delete/hiker7").text
     assert "imported post" not in staff.get("/mod/delete/jun").text
     services.down.add("comment")
     assert "there are at least 1" in staff.get("/mod/delete/hiker7").text
+
+
+@pytest.mark.full
+def test_staff_give_texts_to_any_member_and_take_them_back(join: Join, services: BoardServices) -> None:
+    staff = join("olga", is_staff=True, language="en")
+    jun = join("jun", language="en")
+    waiting = confirmed_member("pat", is_waiting=True)
+    imported = import_post(services)
+    page = f"/mod/authors/{imported.author.pk}"
+    assert [staff.get(f"{page}?to={name}").status for name in ("nobody", "pat", "%00")] == [404] * 3
+    assert [staff.post(page, member=member_id).status for member_id in (waiting.id, imported.author.pk, "x")] == [409] * 3
+    assert jun.post(page, member=jun.id).status == 403
+    assert "gets 1 post or comment" in staff.get(f"{page}?to=Jun").text and Author.objects.get().member_id is None
+    assert [staff.post(page, member=person.id).status for person in (jun, staff)] == [303, 409]
+    assert staff.post(page, take_from=jun.id).status == 409  # The hand-over is not finished.
+    run_worker()
+    assert services.now.articles[imported.post["id"]]["writer_id"] == jun.id
+    assert "has these texts" in staff.get("/mod/authors").text and "Take the texts back" in staff.get(page).text
+
+    assert [staff.post(page, take_from=person.id).status for person in (staff, jun)] == [409, 303]
+    erasing.erase_unused(now())
+    assert "when the import is repeated" in staff.get(page).text
+    log = staff.get("/modlog").text
+    assert log.count("Imported texts given") == log.count("Imported texts taken back") == 1
 
 
 @pytest.mark.full

@@ -42,7 +42,7 @@ def _claim_own_names(user: User, address_key: str) -> None:
         return
     of_address = authors.sharing(address_key)
     own_names = names.own_names(user.name, set(of_address.values_list("name", flat=True)))
-    for author in of_address.filter(name__in=own_names):
+    for author in of_address.filter(name__in=own_names, was_taken_back=False):
         assign(author, user)
 
 

@@ -35,7 +35,8 @@ def author_erase(author: Author, *, by: User, reason: str) -> None:
 
 def erase_unused(began: datetime) -> None:
     """Purge hook: delete the unclaimed authors whose last text is gone. Raises NotErased if a service fails."""
-    for author in Author.objects.filter(member_id=None, is_importing=False).select_related("user"):
+    # An author who was taken back has no texts until the import is repeated, and that import needs the row.
+    for author in Author.objects.filter(member_id=None, is_importing=False, was_taken_back=False).select_related("user"):
         try:
             if removing.has_no_texts(author.user):
                 _delete_if_unchanged(author)

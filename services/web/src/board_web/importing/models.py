@@ -19,10 +19,12 @@ class Author(models.Model):
     # Of the address in lower case, or else of the name. It is empty in a row of 1.0.0 that no later import has used.
     address_key = models.CharField(max_length=32, default="", db_default="", db_index=True)
     name = models.CharField(max_length=NAME_MAX)
-    member_id = models.BigIntegerField(null=True)  # Who confirmed the address. The row outlasts them until their texts are gone.
+    member_id = models.BigIntegerField(null=True)  # Who has got the texts. The row outlasts them until their texts are gone.
     due_at = models.DateTimeField(null=True)  # Since when texts wait to be handed over.
     # True from when an import reads a message of this author until an import finishes. The services may lack texts meanwhile.
     is_importing = models.BooleanField(default=False, db_default=False)
+    # Staff have taken the texts from a wrong member, so the address proves nothing, and only staff can give them again.
+    was_taken_back = models.BooleanField(default=False, db_default=False)
 
 
 class ErasedAuthor(models.Model):

@@ -12,7 +12,7 @@ from servicekit.upkeep.importing import StoredText
 from board_web.importing import authors, mail
 from board_web.importing.content import FULL_TEXT_NAME
 from board_web.importing.message import Message
-from board_web.importing.models import Entry, digest
+from board_web.importing.models import Author, Entry, digest
 from board_web.importing.spool import Spool, Spooled
 from board_web.pictures import uses
 
@@ -27,7 +27,18 @@ class Repairs:
         self._spool = spool
         self._board_id = int(board_id)
         self._has_listings = stored_texts is not None
+        self._is_any_taken_back = Author.objects.filter(was_taken_back=True).exists()
         spool.add_stored(stored_texts or ())
+
+    def reopen_if_taken_back(self, entry: Entry, message: Message) -> None:
+        """Mark the entry for repair if its text is still with a member from whom staff have taken it back."""
+        text = self._spool.stored(entry.text_id)
+        if text is None or not self._is_any_taken_back:
+            return
+        author = authors.find(name=message.name, address=message.address, address_key=message.address_key)
+        if author is not None and author.was_taken_back and text.writer_id not in (author.pk, author.member_id):
+            entry.importer_version = AWAITS_REPAIR
+            self._spool.save_entry(entry)
 
     def is_finished(self, entry: Entry) -> bool:
         """Return whether the entry's message needs no converting."""

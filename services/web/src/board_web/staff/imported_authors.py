@@ -1,8 +1,9 @@
-"""Staff pages for imported authors: finding one, giving the texts to a member, and erasing them."""
+"""Staff pages for imported authors: finding one, giving the texts to a member or taking them back, and erasing them."""
 
 from typing import Any
 
 from django.core.paginator import Paginator
+from django.db.models import OuterRef, Subquery
 from django.db.models.functions import Lower
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404, render
@@ -11,12 +12,14 @@ from django.utils.translation import gettext as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.db.ordering import CodePointOrder
+from servicekit.rest.fields import parse_id
 from servicekit.rest.problems import NotFound, Unavailable
 
+from board_web.accounts import selectors
 from board_web.accounts.models import User
 from board_web.clients import writings
 from board_web.clients.http import Refused
-from board_web.importing import authors, claims, counts, erasing, holds
+from board_web.importing import authors, claims, counts, erasing, giving, holds
 from board_web.importing.models import NAME_MAX, Author
 from board_web.personal.forms import DeleteForForm
 from board_web.ui.notices import notice
@@ -30,9 +33,12 @@ TEXTS_SHOWN = 10  # Of each kind. They are enough to recognize a person, and the
 @require_safe
 @for_staff
 def show_all(request: HttpRequest, user: User) -> HttpResponse:
-    """List the authors who are no member's, or those of them with a part of a name."""
+    """List all authors, or those with a part of a name, each with the member who has the texts."""
     query = request.GET.get("q", "").replace("\0", " ").strip()[:NAME_MAX]
-    found = Author.objects.filter(member_id=None, name__icontains=query).order_by(CodePointOrder(Lower("name")), "pk")
+    member_name = Subquery(User.objects.filter(id=OuterRef("member_id")).values("name"))
+    found = Author.objects.filter(name__icontains=query).annotate(member_name=member_name)
+    found = found.exclude(member_id__isnull=False, member_name__isnull=True)  # These are being erased with their accounts.
+    found = found.order_by(CodePointOrder(Lower("name")), "pk")
     context = {
         "page": Paginator(found, PAGE_SIZE).get_page(request.GET.get("page")),
         "query": query,
@@ -47,12 +53,15 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
 def show(request: HttpRequest, user: User, writer_id: int) -> HttpResponse:
     """Show an author, with one form that gives the texts to a member and one that erases them."""
     author = get_object_or_404(Author.objects.select_related("user"), pk=writer_id)
+    if "member" in request.POST:
+        return _give(request, author, user)
+    if "take_from" in request.POST:
+        return _take_back(request, author, user)
     if author.member_id is not None:
         member = get_object_or_404(User, id=author.member_id)
-        return see_other(reverse("moderation:account", args=[member.name]))
-    candidates = claims.candidates_for(author)
-    if "member" in request.POST:
-        return _give(request, author, candidates)
+        return render(request, "staff/author_claimed.html", {"author": author, "member": member})
+    if "to" in request.GET:
+        return _confirm_giving(request, author)
     form = DeleteForForm(request.POST or None)
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         return _erase(request, author, user, form.cleaned_data["reason"])
@@ -62,7 +71,7 @@ def show(request: HttpRequest, user: User, writer_id: int) -> HttpResponse:
         "staff/author.html",
         form,
         author=author,
-        candidates=candidates,
+        candidates=[] if author.was_taken_back else claims.candidates_for(author),
         others=of_address.exclude(pk=author.pk).order_by(CodePointOrder("name"))[:PAGE_SIZE],
         imported=counts.of_writers([author.user]),
         **_newest_texts(author),
@@ -78,12 +87,40 @@ def _newest_texts(author: Author) -> dict[str, Any]:
     return {"posts": posts[:TEXTS_SHOWN], "comments": comments[:TEXTS_SHOWN]}
 
 
-def _give(request: HttpRequest, author: Author, candidates: list[User]) -> HttpResponse:
-    for member in candidates:
-        if str(member.id) == request.POST["member"]:
-            claims.assign(author, member)
-            return see_other(request.path)
-    text = _("Only a member who has confirmed this author's address can get the texts.")
+def _confirm_giving(request: HttpRequest, author: Author) -> HttpResponse:
+    member = selectors.user_by_name(request.GET["to"].strip())
+    if member is None or member.is_waiting:
+        text = _("No approved member has this name. Copy it from the list of members.")
+        return notice(request, _("Nothing was changed."), text, (request.path, author.name), 404)
+    context = {"author": author, "member": member, "imported": counts.of_writers([author.user])}
+    return render(request, "staff/author_give.html", context)
+
+
+def _give(request: HttpRequest, author: Author, staff: User) -> HttpResponse:
+    try:
+        giving.give(author, _approved_member(request.POST["member"]), by=staff)
+    except NotFound:
+        return _outdated(request, author)
+    return see_other(request.path)
+
+
+def _take_back(request: HttpRequest, author: Author, staff: User) -> HttpResponse:
+    try:
+        giving.take_back(author, _approved_member(request.POST["take_from"]), by=staff)
+    except NotFound:
+        return _outdated(request, author)
+    return see_other(request.path)
+
+
+def _approved_member(posted_id: str) -> User:
+    member = User.objects.filter(id=parse_id(posted_id) or 0, is_waiting=False).first()
+    if member is None:
+        raise NotFound("account not found")
+    return member
+
+
+def _outdated(request: HttpRequest, author: Author) -> HttpResponse:
+    text = _("The author or the member has changed meanwhile. Open the author's page again.")
     return notice(request, _("Nothing was changed."), text, (request.path, author.name), 409)
 
 
