@@ -13,14 +13,17 @@ from board_rules.text_limits import CONTENT_MAX
 from board_web.accounts.models import Departure, User
 from board_web.accounts.services import account_create
 from board_web.importing import archives, claims
-from board_web.importing.models import Author
+from board_web.importing.models import Author, digest
+from board_web.mail import subscriptions
 from board_web.markup import markdown, picture_addresses
 from board_web.pictures.adding import attachment_add
 from board_web.pictures.models import Picture
+from board_web.staff import list_preview
 from django.core.files.storage import default_storage
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from django.utils import translation
 from servicekit.outbox.publishing import now
 
 Json = dict[str, Any]
@@ -93,7 +96,9 @@ def export(database: Any, settings: Any, tmp_path: Path) -> Export:
 
 @pytest.fixture
 def kim(database: Any) -> User:
-    return member("Kim", email="kim@example.org")
+    user = member("Kim", email="kim@example.org")
+    subscriptions.confirm(user)
+    return user
 
 
 def member(name: str, **fields: Any) -> User:
@@ -103,7 +108,8 @@ def member(name: str, **fields: Any) -> User:
 
 
 def test_text_takes_along_only_the_files_that_its_readers_could_open(export: Export, kim: User) -> None:
-    lee = member("Lee")
+    lee = member("Lee", email="lee@example.org")
+    subscriptions.confirm(lee)
     public, private, hidden, draft = (attach(kim, f"{name}.txt") for name in ("public", "private", "hidden", "draft"))
     everything = f"{public} {private} {hidden} {draft}"
     export(
@@ -151,6 +157,71 @@ def test_members_and_imported_authors_can_claim_their_texts_after_the_move(expor
     assert [(author.name, author.member_id) for author in authors] == [("Kim", kim.id), ("Lee", lee.id)]
 
 
+def test_unconfirmed_address_identifies_nobody(export: Export, kim: User) -> None:
+    zoe = member("Zoë", email="zoe.typo@example.org")
+    export(post(1, zoe, "a"), post(2, kim, "b"), comment(1, member("Tom"), "c", article_id=1))
+    assert zoe.email not in str(export.lines()) and digest(zoe.email) not in str(export.lines())
+    assert export.warnings[0].endswith("/mod/authors: Zoë, Tom")
+    export.imported_posts()
+    subscriptions.confirm(member("Stranger", email=zoe.email))
+    assert Author.objects.get(name="Zoë").member_id is None
+
+    written = (export.directory / "members.csv").read_text("utf-8")
+    saved_again = written.removeprefix("\N{BYTE ORDER MARK}").replace('"', "").replace(",", ";")
+    for content in (written, saved_again):
+        with translation.override("en"):
+            preview = list_preview.build(content.encode(), "members.csv", {})
+        doubts = {row.name: row.problem + row.doubt for row in preview.rows}
+        assert doubts == {"Kim": "", "Zoë": "The file says “Remark: unconfirmed address”", "Tom": ""}
+        assert not preview.groups[0].warning
+
+
+def test_preview_warns_of_a_member_list_of_1_1_0() -> None:
+    preview = list_preview.build(b"Name,Email,Status,Role,Joined\nZoe,z@example.org,active,member,2025-01-02", "members.csv", {})
+    assert "1.1.0" in preview.groups[0].warning
+
+
+def test_namesakes_without_an_address_stay_two_authors(export: Export) -> None:
+    (export.directory / "list").write_text(json.dumps({"id": 1, "date": DATE, "author": "Tom"}))
+    export.imported_posts("list", board_id="1")
+    export(post(1, member("Tom"), "a"), post(2, Author.objects.get().user, "b"))
+    assert len({record["writer_id"] for record in export.imported_posts()}) == 2
+
+
+def test_links_lead_to_the_imported_texts(export: Export, kim: User, settings: Any) -> None:
+    settings.PUBLIC_URL = "https://new.example.org"
+    old = 397413135968894976
+    rewritten = {
+        f"[a](/a/{old}#comments)": "[a]({post}#comments)",
+        f"[a](<http://localhost:8000/c/{old}>)": "[a](<{comment}>)",
+        f"[a]: /a/{old}": "[a]: {post}",
+        f"여기https://old.example.org/a/{old}에서": "여기https://new.example.org{post}에서",
+        f"See old.example.org/a/{old}?after=0a1B#c{old}.": "See https://new.example.org{comment}.",
+    }
+    kept = [f"[a](/a/{old + 1})", "https://example.com/a/1", f"https://example.com/2025/https://old.example.org/a/{old}"]
+    export(post(1, kim, "\n".join([*rewritten, *kept])), post(old, kim, "later"), comment(old, kim, "c", article_id=old))
+    index, later = export.imported_posts()
+    paths = {"post": f"/a/{later['id']}", "comment": f"/c/{json.loads((export.directory / 'comment').read_text())['id']}"}
+    assert index["content"].splitlines() == [line.format(**paths) for line in rewritten.values()] + kept
+
+
+def test_poll_is_a_table_below_any_text(export: Export, kim: User) -> None:
+    poll = {"question": "When?", "voter_count": 0, "results": [{"text": "May", "count": 0, "voter_ids": []}]}
+    fenced = ["```\nx", "````py\n```\n", "~~~py\n```", "~~~\nx", "> ```\n> x", "- ```\n  x", "```\nx\n```"]
+    texts = [*fenced, "Hi ~~~~", "    x", "- x", "[a]:", "<!--", "`x", "a | b\n-|-", "[" * 3000 + "]" * 3000]
+    export(*(post(number, kim, text, poll=poll) for number, text in enumerate(texts, start=1)))
+    shown = [">May</td>" in markdown.render(line["text"]) for line in export.lines() if "When?" in line["text"]]
+    assert shown == [True] * len(texts)
+
+
+def test_file_is_linked_below_an_unclosed_code_block(export: Export) -> None:
+    (export.directory / "a.txt").write_text("minutes")
+    (export.directory / "list").write_text(
+        json.dumps({"id": 1, "date": DATE, "text": "```\nx", "markdown": True, "files": ["a.txt"]})
+    )
+    assert 'href="/files/' in markdown.render(export.imported_posts("list")[0]["content"])
+
+
 def test_poll_is_a_table_in_its_post_or_else_in_a_comment(export: Export, kim: User) -> None:
     results = [{"text": "a | *b*", "count": 1, "voter_ids": [kim.id]}]
     poll = {"question": "When?", "voter_count": 1, "results": results}
@@ -173,10 +244,10 @@ def test_member_list_is_safe_in_a_spreadsheet(export: Export) -> None:
     member("Pat", is_waiting=True, created_at="2025-01-04T12:00:00Z")
     export()
     assert list(csv.reader((export.directory / "members.csv").read_text(encoding="utf-8").splitlines())) == [
-        ["\N{BYTE ORDER MARK}Name", "Email", "Status", "Role", "Joined"],
-        ["민지", "'=1+1@example.org", "active", "staff", "2025-01-02"],
-        ["Max", "", "suspended", "member", "2025-01-03"],
-        ["Pat", "", "pending", "member", "2025-01-04"],
+        ["\N{BYTE ORDER MARK}Name", "Email", "Status", "Role", "Joined", "Remark"],
+        ["민지", "'=1+1@example.org", "active", "staff", "2025-01-02", "unconfirmed address"],
+        ["Max", "", "suspended", "member", "2025-01-03", ""],
+        ["Pat", "", "pending", "member", "2025-01-04", ""],
     ]
 
 

@@ -7,9 +7,10 @@ from dataclasses import asdict, replace
 
 import pytest
 from board_web.accounts.models import User
-from board_web.importing import converting, spool
+from board_web.importing import converting, giving, spool
 from board_web.importing.message import Message
 from board_web.importing.models import Author, Entry, digest
+from board_web.mail import subscriptions
 from board_web.pictures.models import Picture
 from board_web.ui import people
 from django.core.files.storage import default_storage
@@ -103,6 +104,34 @@ def stored_bytes(name):
 def test_reply_without_headers_joins_the_thread_of_its_subject(board, prefix):
     board.run(mail(1, "Hike", "question") + mail(2, f"{prefix} Hike", "answer"))
     assert board.tree() == {"question": {"answer": {}}}
+
+
+def test_a_repeated_import_returns_only_what_staff_took_back_and_keeps_what_they_gave(board):
+    staff, stranger, zoe = (
+        User.objects.create(
+            id=number, name=name, folded_name=name, email=f"{name}@example.org", is_staff=name == "olga", created_at=now()
+        )
+        for number, name in enumerate(["olga", "stranger", "zoe"], start=1)
+    )
+    subscriptions.confirm(stranger)
+    lines = [{"id": 1, "author": "Zoë", "email": stranger.email, "text": "hers"}, {"id": 2, "author": "Sam", "text": "his"}]
+    archive = "\n".join(json.dumps(line | {"date": "2019-05-04T09:30:00Z"}) for line in lines)
+    board.run(archive)
+    giving.give(Author.objects.get(name="Sam"), stranger, by=staff)
+    for content in ("hers", "his"):  # As the worker does.
+        board.change(content, writer_id=stranger.id)
+    Author.objects.update(due_at=None)
+
+    author = Author.objects.get(name="Zoë")
+    giving.take_back(author, stranger, by=staff)
+    board.run(archive)
+    assert (board.text("hers").writer_id, board.text("his").writer_id) == (author.pk, stranger.id)
+
+    giving.give(author, zoe, by=staff)
+    board.change("hers", writer_id=zoe.id)
+    Entry.objects.update(importer_version=1)
+    board.run(archive)
+    assert (board.text("hers").writer_id, board.text("his").writer_id) == (zoe.id, stranger.id)
 
 
 def test_subjects_lose_no_word(board):

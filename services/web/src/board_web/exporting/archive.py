@@ -18,6 +18,7 @@ from board_web.exporting.lines import BoardLines
 from board_web.exporting.spool import Board, Spool
 
 FILE_MODE = stat.S_IFREG | 0o600  # `unzip` gives it to the files that it unpacks.
+NAMES_SHOWN = 20
 
 
 @dataclass
@@ -39,12 +40,13 @@ class Summary:
 
 class Exporter:
     def __init__(self, spool: Spool, archive: ZipFile, warn: Callable[[str], None], report: Callable[[int, int], None]) -> None:
-        """`warn` gets a sentence about each file that is left out, and `report` the steps that are done and their total."""
+        """`warn` gets a sentence about whatever a move would lose, and `report` the steps that are done and their total."""
         self._spool = spool
         self._archive = archive
         self._warn = warn
         self._report = report
         self._summary = Summary(hidden=spool.hidden_count)
+        self._writer_ids: set[int] = set()
         self._done = 0
         self._total = spool.size()
 
@@ -60,7 +62,17 @@ class Exporter:
         with self._new_text_file("boards.json") as file:
             boards = [asdict(board) | {"id": str(board.id)} for board in self._spool.boards.values()]
             json.dump(boards, file, ensure_ascii=False, indent=2)
+        self._warn_of_missing_addresses()
         return self._summary
+
+    def _warn_of_missing_addresses(self) -> None:
+        names = people.names_without_address(self._writer_ids)
+        if not names:
+            return
+        shown = ", ".join(names[:NAMES_SHOWN])
+        if len(names) > NAMES_SHOWN:
+            shown += f" and {len(names) - NAMES_SHOWN} more (see members.csv)"
+        self._warn(f"these authors have no confirmed address, so staff must give them their texts at /mod/authors: {shown}")
 
     def _write_texts(self, board: Board, lines: BoardLines) -> BoardSummary:
         summary = BoardSummary(board.slug, board.readers)
@@ -68,10 +80,13 @@ class Exporter:
             for post in self._spool.posts_of(board):
                 for line in lines.of_post(post):
                     print(json.dumps(line, ensure_ascii=False), file=file)
+                self._writer_ids.add(post.writer_id)
                 summary.posts += 1
                 self._advance()
                 for comment in self._spool.comments_of(post):
                     print(json.dumps(lines.of_comment(comment), ensure_ascii=False), file=file)
+                    if comment.writer_id is not None:
+                        self._writer_ids.add(comment.writer_id)
                     summary.comments += 1
                     self._advance()
         return summary

@@ -9,6 +9,7 @@ from board_rules.text_limits import CONTENT_MAX
 from board_web.exporting import people
 from board_web.exporting.files import BoardFiles
 from board_web.exporting.spool import Board, Comment, Post
+from board_web.markup import fences, markdown
 from board_web.markup.picture_addresses import escaped
 from board_web.ui.people import EMPTY_TITLE
 
@@ -24,7 +25,7 @@ class BoardLines:
         self._author_fields = lru_cache(AUTHORS_CACHED)(people.author_fields)
 
     def of_post(self, post: Post) -> Iterator[Line]:
-        """Yield the post. If it has no room for its poll's results, a first comment has them."""
+        """Yield the post. If it cannot show its poll's results, a first comment has them."""
         line = self._common_fields(post) | self._author_fields(post.writer_id)
         if people.has_left(post.writer_id):
             yield line | {"title": EMPTY_TITLE, "text": ""}
@@ -35,8 +36,8 @@ class BoardLines:
             yield post_line
             return
         table = _poll_table(post.poll)
-        if len(f"{post.content}\n\n{table}") <= CONTENT_MAX:
-            yield post_line | {"text": f"{linked.text}\n\n{table}"}
+        if _can_be_shown(_joined(post.content, table)):
+            yield post_line | {"text": _joined(linked.text, table)}
         else:
             yield post_line
             yield line | {"id": f"{line['id']}-poll", "parent": line["id"], "text": table}
@@ -61,6 +62,15 @@ class BoardLines:
             "markdown": True,
             "verbatim": True,
         }
+
+
+def _joined(text: str, table: str) -> str:
+    return f"{fences.closed(text)}\n\n{table}"
+
+
+def _can_be_shown(content: str) -> bool:
+    """Return whether a post may be this long, and is not too costly to be formatted."""
+    return len(content) <= CONTENT_MAX and not markdown.render(content, top_heading=2).startswith(markdown.UNFORMATTED)
 
 
 def _poll_table(poll: dict[str, Any]) -> str:

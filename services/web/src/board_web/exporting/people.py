@@ -8,12 +8,14 @@ from django.utils import timezone
 from board_web.accounts import selectors
 from board_web.accounts.models import User
 from board_web.importing.authors import Identity
-from board_web.importing.models import Author
+from board_web.importing.models import Author, digest
+from board_web.mail.models import Subscription
 from board_web.markup.direction import one_line
 from board_web.pages.views.polls import FORMULA
 
 FORMER_MEMBER = "former member"
-COLUMNS = ("Name", "Email", "Status", "Role", "Joined")
+COLUMNS = ("Name", "Email", "Status", "Role", "Joined", "Remark")
+UNCONFIRMED = "unconfirmed address"  # `staff.lists.exclusions` knows the word, so the preview does not select this person.
 
 
 def has_left(user_id: int) -> bool:
@@ -31,13 +33,25 @@ def name_of(user_id: int) -> str:
 def author_fields(user_id: int) -> dict[str, str]:
     """Return the fields of a line that name its author, and by which they can claim it after an import."""
     fields = {"author": name_of(user_id)}
-    member = User.objects.filter(id=user_id).first()
-    if member is not None and member.email:
-        fields["email"] = member.email
-    imported = Author.objects.filter(pk=user_id).first()
+    if address := _confirmed_address(user_id):
+        return fields | {"email": address}
+    imported = Author.objects.filter(pk=user_id, was_taken_back=False).first()
     if imported is not None:
-        fields["email_digest"] = Identity.of_author(imported).address_key
-    return fields
+        return fields | {"email_digest": Identity.of_author(imported).address_key}
+    # No address has this digest, so nobody can claim the texts. It keeps two people of the same name apart.
+    return fields | {"email_digest": digest("account", user_id)}
+
+
+def names_without_address(user_ids: set[int]) -> list[str]:
+    """Return the names of the members among these users who have no confirmed address."""
+    members = User.objects.order_by("id").iterator()
+    return [member.name for member in members if member.id in user_ids and not _confirmed_address(member.id)]
+
+
+def _confirmed_address(user_id: int) -> str:
+    """Return the member's address, or "" unless they have confirmed it: a mistyped one may be a stranger's."""
+    subscription = Subscription.objects.filter(user_id=user_id).select_related("user").first()
+    return subscription.confirmed_email if subscription is not None and subscription.is_confirmed else ""
 
 
 def write_members(file: IO[str]) -> int:
@@ -49,7 +63,8 @@ def write_members(file: IO[str]) -> int:
     for member in User.objects.order_by("id").iterator():
         role = "staff" if member.is_staff else "member"
         joined = timezone.localdate(member.created_at).isoformat()
-        cells = member.name, member.email, _status(member), role, joined
+        remark = UNCONFIRMED if member.email and not _confirmed_address(member.id) else ""
+        cells = member.name, member.email, _status(member), role, joined, remark
         writer.writerow(FORMULA.sub(r"\1'", one_line(cell)) for cell in cells)
         count += 1
     return count

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from board_rules.reading.policy import MEMBERS
+
 from board_web.importing import optional_fields
 from board_web.pictures.models import Picture
 from board_web.pictures.uses import ids_in
@@ -28,6 +30,9 @@ class Board:
     name_en: str
     description: str
     readers: str  # The narrower of the board's and the site's audience.
+    site_readers: str = MEMBERS
+    staff_only: bool = False
+    listed: bool = True
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from board_web.importing import fitting
 from board_web.importing.addresses import CONTROLS
 from board_web.importing.files import FileStore, zipped
 from board_web.importing.message import File, Message, markdown_of
+from board_web.markup import fences
 from board_web.markup.picture_addresses import Address
 from board_web.pictures.attaching import FILES_MAX, NAME_SHOWN
 from board_web.pictures.refusals import NotTaken
@@ -68,7 +69,10 @@ class ContentBuilder:
         # A stored text has one language for all readers, so the notes take that of the message.
         is_korean = re.search("[가-힣]", self._message.subject + text) is not None
         with translation.override("ko" if is_korean else "en"):
-            content = _paragraphs(text, self._loss_note(), *self._links_missing_from(text))
+            ending = _paragraphs(self._loss_note(), *self._links_missing_from(text))
+            if ending and len(text) <= self._limit:  # `fitting` closes the code block of a longer text.
+                text = fences.closed(text)
+            content = _paragraphs(text, ending)
             if len(content) > self._limit:
                 content = self._shortened(text, heading)
         return content

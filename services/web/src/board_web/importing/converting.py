@@ -1,11 +1,11 @@
 """Converts messages into records for the article and comment services, and stores their authors and files.
 
-There are three steps. `add` collects all messages in the spool, because a reply may precede its parent. `_plan` sorts them into
+There are three steps. `add` collects all messages in the spool, because a reply may precede its parent. `plan` sorts them into
 threads, and commits their entries, so that a repeated import gives them the same ids. `convert` then writes one record at a time.
 """
 
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -20,6 +20,7 @@ from board_web.importing import addresses, authors, names, readers, subjects
 from board_web.importing.content import ContentBuilder
 from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
+from board_web.importing.links import Links
 from board_web.importing.message import Message, markdown_of, without_addresses
 from board_web.importing.models import Entry, digest
 from board_web.importing.quoted_mail import mark_quoted_mail
@@ -55,10 +56,13 @@ class Converter:
         spool_path: Path | None = None,
         is_dry_run: bool = False,
         checks_all: bool = False,
+        linked_board_ids: Sequence[str] = (),
+        checked_readers: str = "",
     ) -> None:
         """`posts` and `comments` get the records of new texts, and `complain` the lines of the report.
 
         With `checks_all`, even the messages that this release has imported are converted again, for repairs.
+        Links may lead to texts that were imported into `linked_board_ids`. `checked_readers` is an audience that needs no check.
         """
         self.complain = complain
         self.waiting = 0  # How many messages are yet to be converted.
@@ -74,7 +78,8 @@ class Converter:
         self._footers = Footers()
         self._earlier_address_keys = authors.address_keys()
         self._checked_claims: set[tuple[int, authors.Identity]] = set()
-        self._checked_readers = {""}
+        self._checked_readers = {"", checked_readers}
+        self._links = Links(self.spool, [board_id, *linked_board_ids])
         self._dry_run_files: dict[authors.Identity, DryRunFiles] = {}
         self._placements: Iterator[Placement] | None = None
         self._converted_count = 0
@@ -96,6 +101,8 @@ class Converter:
         if message.is_mail:
             self._footers.learn(_as_markdown(message), message.address or message.name)
         entry = self.spool.entry(spooled.key)
+        if entry is not None:
+            self._repairs.reopen_if_taken_back(entry, message)
         if entry is not None and self._repairs.is_finished(entry):
             self.spool.add(spooled, needs_placing=False)
             self.report.totals.skipped += 1
@@ -116,7 +123,7 @@ class Converter:
             return replace(spooled, key=digest(key, _fingerprint(spooled)))
         return spooled
 
-    def _plan(self) -> Iterator[Placement]:
+    def plan(self) -> Iterator[Placement]:
         """Sort the messages into threads, commit their entries, and return their places, with parents before replies."""
         self._threader.place_all()
         self.waiting = 0
@@ -132,7 +139,7 @@ class Converter:
     def convert(self, message_id: str | None = None, depth: int = 0) -> None:
         """Write the next message's record, or with an `Entry.reference` all records up to that one. `depth` has no effect."""
         if self._placements is None:
-            self._placements = self._plan()
+            self._placements = self.plan()
         for placement in self._placements:
             self.waiting -= 1
             self._converted_count += 1
@@ -198,6 +205,8 @@ class Converter:
         markdown = _as_markdown(message)
         if message.is_mail:
             markdown = mark_quoted_mail(self._without_footers(markdown))
+        if message.is_verbatim:
+            markdown = self._links.rewrite(markdown)
 
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
         if len(message.text) > TEXT_MAX:

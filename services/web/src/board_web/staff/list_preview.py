@@ -13,6 +13,7 @@ from board_web.staff.lists.tables import Table
 ANSWER_PREFIX = "choice-"  # Of the names of the questions' form fields.
 TABLES_MAX = 20  # Later tables get no questions, so that the form stays within Django's 1,000 fields.
 LABEL_MAX = 50
+HEADINGS_OF_OLD_EXPORT = ["Name", "Email", "Status", "Role", "Joined"]  # Release 1.1.0 wrote no remark on unconfirmed addresses.
 
 
 @dataclass
@@ -111,6 +112,11 @@ def _ask_for_columns(table: Table, table_id: str, place: str, answers: dict[str,
         group.warning = _("It is unclear which column has the members’ own addresses. Choose it, and update the preview.")
     elif chosen.names.is_guess and len(labels) > 1:
         group.warning = _("No heading such as Name was found. Check the names, or choose their column.")
+    elif list(table.heading.values()) == HEADINGS_OF_OLD_EXPORT:
+        group.warning = _(
+            "An export of release 1.1.0 does not say which addresses were confirmed. "
+            "Check each one, because its owner gets that member’s texts."
+        )
     return group, choice
 
 

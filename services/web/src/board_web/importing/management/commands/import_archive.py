@@ -3,7 +3,7 @@
 import json
 import sqlite3
 from contextlib import ExitStack
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from itertools import chain
 from pathlib import Path
 from typing import IO, Any
@@ -26,6 +26,15 @@ LISTINGS = "article-listing", "comment-listing"
 REPAIRS = "article-repairs", "comment-repairs"
 
 
+@dataclass(frozen=True)
+class _Target:
+    """The board that gets the texts. `Converter` explains the fields."""
+
+    board_id: str
+    linked_board_ids: list[str]
+    checked_readers: str
+
+
 class Command(BaseCommand):
     help = "Write the records of the FILES into the directory WORK. Without FILES, note that the services have added them."
 
@@ -33,6 +42,9 @@ class Command(BaseCommand):
         parser.add_argument("work", type=Path)
         parser.add_argument("board_id")
         parser.add_argument("files", type=Path, nargs="*")
+        parser.add_argument("--linked-board", action="append", default=[], metavar="ID", help="links may lead to its texts")
+        parser.add_argument("--plan", action="store_true", help="only give the texts their ids, for the links of other boards")
+        parser.add_argument("--readers", default="", help="for a dry run: the audience that the board is going to have")
         parser.add_argument("--dry-run", action="store_true", help="write only the report")
         parser.add_argument("--charset", help="the charset of mail that names none")
 
@@ -52,8 +64,10 @@ class Command(BaseCommand):
         if not dry_run:
             with unit_of_work():
                 Entry.objects.filter(state="sending").update(state="interrupted")
+        target = _Target(board_id, options["linked_board"], options["readers"] if dry_run else "")
+        show = ProgressLines(self.stdout, is_wanted=True)
         try:
-            totals = _convert(work, board_id, files, ProgressLines(self.stdout, is_wanted=True), charset, is_dry_run=dry_run)
+            totals = _convert(work, target, files, show, charset, is_dry_run=dry_run, is_plan=options["plan"])
         except (sqlite3.OperationalError, OSError) as error:
             remedy = f"check that the archives can be read, and that there is room in {work} and for uploads"
             raise CommandError(f"the import has stopped: {error}; {remedy}; the same command continues it") from error
@@ -61,18 +75,21 @@ class Command(BaseCommand):
 
 
 def _convert(
-    work: Path, board_id: str, files: list[Path], show: ProgressLines, charset: str | None, *, is_dry_run: bool
+    work: Path, target: _Target, files: list[Path], show: ProgressLines, charset: str | None, *, is_dry_run: bool, is_plan: bool
 ) -> dict[str, int]:
     with ExitStack() as stack:
-        converter = _open_converter(stack, work, board_id, is_dry_run=is_dry_run, checks_all=charset is not None)
+        converter = _open_converter(stack, work, target, is_dry_run=is_dry_run, checks_all=charset is not None)
         count, unreadable = _read(files, converter, show, charset)
+        if is_plan:
+            converter.plan()
+            return {"count": count}
         while converter.waiting:
             converter.convert()
             show(2 * count - converter.waiting, 2 * count)
     return {"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}
 
 
-def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: bool, checks_all: bool) -> Converter:
+def _open_converter(stack: ExitStack, work: Path, target: _Target, *, is_dry_run: bool, checks_all: bool) -> Converter:
     def create(name: str) -> IO[str]:
         return stack.enter_context((work / name).open("w", encoding="utf-8"))
 
@@ -87,7 +104,7 @@ def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: 
         stored_texts = chain.from_iterable(map(read_listing, listings))
         repair_files = RepairFiles(stored_texts, *map(create, REPAIRS))
     converter = Converter(
-        board_id,
+        target.board_id,
         posts,
         comments,
         complain,
@@ -95,6 +112,8 @@ def _open_converter(stack: ExitStack, work: Path, board_id: str, *, is_dry_run: 
         spool_path=work / "spool",
         is_dry_run=is_dry_run,
         checks_all=checks_all,
+        linked_board_ids=target.linked_board_ids,
+        checked_readers=target.checked_readers,
     )
     stack.callback(converter.spool.close)
     return converter
