@@ -111,6 +111,21 @@ def test_export_and_import_give_the_same_threads(own_board: EmbeddedBoard, tmp_p
         assert [author in page for author in authors] == [True, True]
 
 
+def test_whole_export_brings_its_boards_and_the_links_between_them(own_board: EmbeddedBoard, tmp_path: Path) -> None:
+    old_ids = {f"club-{secrets.token_hex(4)}": 397413135968894976 + number for number in range(2)}
+    details = {"name_ko": "산", "name_en": "Hills", "description": "Walks", "readers": "everybody"}
+    with ZipFile(tmp_path / "club.zip", "w") as archive:
+        archive.writestr("boards.json", json.dumps([{"slug": slug, **details} for slug in old_ids]))
+        for slug, other_id in zip(old_ids, reversed(old_ids.values()), strict=True):
+            line = {"id": f"post-{old_ids[slug]}", "date": "2025-01-02T03:04:05Z", "text": f"[other](/a/{other_id})"}
+            archive.writestr(f"boards/{slug}/messages.jsonl", json.dumps(line | {"markdown": True, "verbatim": True}))
+    assert "release 1.1.0 wrote this export" in own_board.must("import", str(tmp_path / "club.zip"))
+    boards = [board for board in as_staff(own_board, "article", "GET", "boards")["items"] if board["slug"] in old_ids]
+    assert [board["description"] for board in boards] == ["Walks", "Walks"]
+    (first,), (second,) = (posts_of(own_board, board) for board in boards)
+    assert (first["content"], second["content"]) == (f"[other](/a/{second['id']})", f"[other](/a/{first['id']})")
+
+
 @pytest.mark.soak
 def test_stopped_private_site_with_a_bucket_moves_through_a_pipe_and_stays_private(minio: Minio, tmp_path: Path) -> None:
     environment = {"BOARD_UPLOADS": f"s3://{minio.new_bucket(versioned=True)}/old"}
@@ -129,3 +144,9 @@ def test_stopped_private_site_with_a_bucket_moves_through_a_pipe_and_stays_priva
         as_staff(new, "article", "PATCH", f"boards/{target['id']}", {"reading": "members"})
         subprocess.run(command, input=exported, capture_output=True, check=True)
         assert threads(new, target) == expected
+    with embedded_board(tmp_path / "whole", brokers=1) as new:
+        for _ in range(2):
+            subprocess.run(new.command("import", "-"), input=exported, capture_output=True, check=True)
+        boards = {board["slug"]: board for board in as_staff(new, "article", "GET", "boards")["items"]}
+        assert threads(new, boards[source["slug"]]) == expected
+        assert new.ask("article", "GET", "boards").status_code == 401

@@ -76,6 +76,11 @@ def directory(text: str) -> Path:
     return Path(text)
 
 
+def path_or_stream(text: str) -> Path | None:
+    """argparse type: like `file_or_stream`, but it may be a directory, which shells complete with a slash."""
+    return file_or_stream(f"{text}." if text.endswith("/") else text)
+
+
 def file_or_stream(text: str) -> Path | None:
     """argparse type: an absolute path; None for `-`."""
     if not text:
@@ -328,9 +333,9 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     backup.add_argument("--nightly", action="store_true", help=argparse.SUPPRESS)  # Only the supervisor passes it.
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
     restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
-    archive = add("import", "Add a mailing list's archive, or JSON Lines, to a board. After an interruption, run it again.")
-    archive.add_argument("files", type=file_or_stream, nargs="+", metavar="FILE", help="also gzipped, or - for standard input")
-    archive.add_argument("--board", required=True, metavar="NAME", help="the board as in its address, such as free for /b/free")
+    archive = add("import", "Add a mailing list's archive, JSON Lines or a whole export. After an interruption, run it again.")
+    archive.add_argument("files", type=path_or_stream, nargs="+", metavar="FILE", help="also gzipped, or - for standard input")
+    archive.add_argument("--board", metavar="NAME", help="the board, such as free for /b/free; a whole export needs none")
     archive.add_argument("--dry-run", action="store_true", help="print the report, and write nothing to the board")
     archive.add_argument("--from", dest="source", metavar="NAME", help="which board of an export (default: that of --board)")
     archive.add_argument("--charset", metavar="NAME", help="the charset of mail that names none (default: it is guessed)")

@@ -1,4 +1,4 @@
-"""`./board import` unpacks one board of an export, and `./board export` says why it cannot begin."""
+"""`./board import` unpacks an export, and `./board export` says why it cannot begin."""
 
 from pathlib import Path
 from zipfile import ZipFile
@@ -34,6 +34,36 @@ def test_only_the_chosen_board_is_unpacked_and_only_into_the_directory(tmp_path:
 def test_zip_file_without_the_board_is_refused(tmp_path: Path, name: str, advice: str) -> None:
     with pytest.raises(CliError, match=advice):
         unpack(zip_of(tmp_path, name))
+
+
+def unpack_all(directory: Path, boards: str) -> list[exports.ExportedBoard]:
+    file = zip_of(directory, FREE)
+    with ZipFile(file, "a") as archive:
+        archive.writestr("boards.json", boards)
+    exports.unpack_all(file, directory, Progress(disable=True))
+    return exports.boards_in(directory)
+
+
+@pytest.mark.parametrize(("more", "is_old"), [("", True), (', "site_readers": "members"', False)])
+def test_export_of_1_1_0_is_recognized(tmp_path: Path, more: str, is_old: bool) -> None:
+    (board,) = unpack_all(tmp_path, f'[{{"slug": "free", "readers": "staff"{more}}}]')
+    assert board == exports.ExportedBoard("free", "staff", tmp_path / FREE)
+    assert exports.has_unchecked_addresses(board.messages) == is_old
+
+
+@pytest.mark.parametrize(
+    ("boards", "advice"),
+    [
+        ("[", "is damaged"),
+        ('[{"slug": "free"}]', "each with its readers"),
+        ('[{"slug": "../boards/free", "readers": "staff"}]', "a slug of"),
+        ('[{"slug": "other", "readers": "staff"}]', "lacks the file"),
+        ('[{"slug": "free", "readers": "staff"}, {"slug": "free", "readers": "members"}]', "boards once"),
+    ],
+)
+def test_wrong_list_of_boards_is_refused(tmp_path: Path, boards: str, advice: str) -> None:
+    with pytest.raises(CliError, match=advice):
+        unpack_all(tmp_path, boards)
 
 
 def test_interrupted_export_is_refused(tmp_path: Path) -> None:

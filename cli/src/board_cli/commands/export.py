@@ -104,4 +104,4 @@ def _report(summary: dict[str, Any], path: Path | None, terminal: Terminal) -> N
         terminal.say(f"warning: the export lacks {summary['lost_files']} files; {uploads.LOSS_REMEDY}")
     description = f"{path} ({decimal(path.stat().st_size)})" if path else "the export"
     terminal.say(f"wrote {description}; it has private boards and members' addresses, so keep it secret")
-    terminal.say(f"on the new site, create each board with the same readers, and run: {deployment().import_command(path)}")
+    terminal.say(f"on the new site, run: {deployment().import_command(path)}")

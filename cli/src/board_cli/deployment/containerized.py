@@ -55,7 +55,7 @@ class ContainerDeployment(Deployment):
         return any(os.path.ismount(parent) for parent in below_root)
 
     def import_command(self, export: Path | None) -> str:
-        return self.piped_command("import --from NAME --board NAME - < FILE")
+        return self.piped_command("import - < FILE")
 
     def unreadable_backup_remedy(self) -> str:
         return f"use: {self.piped_command('restore - < FILE')}"

@@ -51,7 +51,7 @@ class LocalDeployment(Deployment):
 
     def import_command(self, export: Path | None) -> str:
         file = shlex.quote(str(export)) if export else "FILE"
-        return f"{PROGRAM} import --data NEW --from NAME --board NAME {file}"
+        return f"{PROGRAM} import --data NEW {file}"
 
     def unreadable_backup_remedy(self) -> str:
         return "name a file that the command backup has written"

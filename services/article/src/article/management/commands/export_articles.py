@@ -9,14 +9,16 @@ from servicekit.upkeep.exporting import ROWS_IN_MEMORY, ExportCommand
 from article import audiences, polls
 from article.models import Article, Board
 
+BOARD_FIELDS = "id", "slug", "name_ko", "name_en", "description", "staff_only", "listed"
+
 
 class Command(ExportCommand):
     help = "Print the boards and their articles as JSON lines, for the board's export command."
 
     def records(self) -> Iterator[dict[str, Any]]:
         policy = audiences.policy()
-        for board in Board.objects.order_by("position", "id").values("id", "slug", "name_ko", "name_en", "description"):
-            yield {"kind": "board", **board, "readers": policy.audience_of_board(board["id"])}
+        for board in Board.objects.order_by("position", "id").values(*BOARD_FIELDS):
+            yield {"kind": "board", **board, "readers": policy.audience_of_board(board["id"]), "site_readers": policy.site}
         for article in Article.objects.order_by("id").iterator(ROWS_IN_MEMORY):
             yield _record(article)
 
