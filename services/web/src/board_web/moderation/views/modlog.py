@@ -52,6 +52,8 @@ ACTIONS = {
     (log.USER, "rename"): _("Name changed"),
     (log.USER, "clear_profile"): _("Profile cleared"),
     (log.USER, "reset_link"): _("Link for a new password made"),
+    (log.USER, "give_texts"): _("Imported texts given"),
+    (log.USER, "take_back_texts"): _("Imported texts taken back"),
     (log.USER, "download_backup"): _("Backup downloaded"),
     (log.USER, "delete_account"): _("Account deleted"),
 }
