@@ -1003,6 +1003,16 @@ class Steps:
         self.run.wait_for_events()
         self._hand_over(text, self._invite(pick, text.writer.address))
 
+    @step(weight=2)
+    def give_import(self, pick: Random) -> None:
+        """Staff give an imported author's text to a member with another address."""
+        text = choose(pick, [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted])
+        member = choose(pick, self._active())
+        staff, is_allowed = self._actor(pick, lambda person: person.is_staff)
+        self.run.wait_for_events()
+        if self.run.attempt(staff, (f"/mod/authors/{text.writer.id}", {"member": member.id}), is_allowed=is_allowed):
+            self._hand_over(text, member)
+
     def _hand_over(self, text: Post | Comment, member: Person) -> None:
         self.run.log(f"{member.name} gets {text.id}")
         self.run.progress.wait_for_hand_overs()

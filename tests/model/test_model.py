@@ -34,6 +34,7 @@ SHORT_RUN_KINDS = STEPS.keys() - {
     "open_everything",
     "import_thread",
     "claim_import",
+    "give_import",
 }
 PRINTED_STEPS = 60
 # A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
