@@ -85,6 +85,12 @@ def test_a_member_renamed_by_staff_logs_in_with_the_old_name_until_they_know_the
         log_in("olga")
 
 
+def test_a_reset_finds_present_and_former_names_in_any_script() -> None:
+    olga = person("Ольга")
+    renaming.change_own(olga, "Ελένη")
+    assert reset_mail._recipients("ольга") == reset_mail._recipients("Ελένη") == [olga.id]
+
+
 def test_of_concurrent_changes_one_gets_a_name_and_one_counts_for_a_member() -> None:
     olga, mina, jun = person("olga"), person("mina"), person("jun")
 

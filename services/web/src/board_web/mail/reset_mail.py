@@ -19,7 +19,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 from board_web import deployment, task_rows
 from board_web.accounts import former_names, limits, resetting
 from board_web.accounts.models import User
-from board_web.accounts.names import SHAPE, fold
+from board_web.accounts.names import could_be_stored, fold
 from board_web.mail import mailer, pacing
 from board_web.mail.mail_html import Link
 from board_web.mail.models import ResetMail
@@ -74,7 +74,7 @@ def _recipients(name_or_email: str) -> list[int]:
     """Return the ids of the matching accounts. It makes the same query whether or not any exist."""
     if "@" in name_or_email:
         found = User.objects.filter(email__iexact=name_or_email)
-    elif SHAPE.fullmatch(name := fold(name_or_email)):  # It has the form of a user name.
+    elif could_be_stored(name := fold(name_or_email)):
         found = User.objects.filter(folded_name=name) | former_names.accounts_for_log_in(name)
     else:
         return []
