@@ -126,6 +126,7 @@ def test_json_lines_keep_their_order_and_files_and_every_loss_is_named(run: Impo
         ("From 123@xxx Mon Jan 01 00:00:00 +0000 2020\r\nX-GM-THRID: 1", 2),
         ("From Ann on Sat May  4 10:00:00 2019", 1),
         ("From Ann on Sat May  4 10:00:00 2019\nCost: 5000\nby bus", 1),
+        ("From - Wed Jan  1 00:00:00 2020\nCc  : Bob\nTo  : Ann", 2),
         ("From - Wed Jan  1 00:00:00 2020\nDelivered-To: a\n b\nfrom: Ann", 2),
         ("From kim Wed Jan  1 00:00 MET DST 2020\nDate: 1 Jan 2020 00:00 +0200", 2),
         ("From kim@example.org Wed, 01 Jan 2020 00:00:00 +0900 (KST)\nSubject: Bus", 2),

@@ -191,6 +191,11 @@ def test_mails_with_the_same_id_are_both_repaired_in_place(board):
     assert board.tree() == {"čaj": {}, "čaje": {}}
 
 
+def test_shortened_name_is_reported(board):
+    board.run(mail(1, "Hike", "text", sender=f"{'Kim ' * 20}<kim@example.org>"))
+    assert "name is cut to 60 characters" in board.report
+
+
 def test_unknown_charset_is_refused(board):
     with pytest.raises(CommandError, match="'czech' is not a usable charset"):
         board.run(mail(1, "Hike", "text"), "--charset=czech")

@@ -119,6 +119,10 @@ def test_archives_charset_overrules_neither_a_label_nor_utf_8():
     assert "not in the charset that --charset names" in parse(KOREAN.encode("cp949"), charset="utf-8").problems[0]
 
 
+def test_mail_that_does_not_resemble_the_archives_charset_is_reported():
+    assert "looks more like cp949" in parse(KOREAN.encode("cp949"), charset="gbk").problems[0]
+
+
 @pytest.mark.parametrize(("text", "codec"), [(KOREAN, "cp949"), ("똠방각하 모임 안내", "cp949"), ("Grüße", "utf-8")])
 def test_label_that_looks_wrong_is_reported_and_can_be_overruled(text, codec):
     believed = parse(text.encode(codec), "iso-8859-1")

@@ -57,6 +57,8 @@ def test_encoded_words_may_split_a_character_or_be_damaged() -> None:
         ("From: Jane via Hikers <l@example.org>\nCc: Bob <b@example.org>, Jane <j@example.org>", "Jane", "j@example.org"),
         ("From: Jane via Hikers <l@example.org>\nReply-To: Hikers <l@example.org>", "Jane", ""),
         ("From: Jane via Hikers <l@example.org>\nTo: l@example.org\nReply-To: bob@example.org", "Jane", ""),
+        ("From: a@x.org@mail, [pi]@[10]", "", "a@x.org"),
+        ("From: Ann @ Club, <a@x.org.-com>", "Ann @ Club", "a@x.org"),
         ("From: walk at x.org (Jo Kay via Walk)", "Jo Kay", ""),
         *(
             (f"From: Amici della via Appia <amici@x.org>{more}", "Amici della via Appia", "amici@x.org")
@@ -339,6 +341,7 @@ def test_what_only_one_alternative_says_is_kept(plain: str, rich: str, text: str
         pytest.param("text/html", b"<div>" * 2000 + b"kept", "nested so deeply", id="deep"),
         pytest.param("text/html", b"kept" + b"<wbr>" * 20_001, "only the first", id="long"),
         ("text/html", b"kept<svg><text>hut</text></svg>", "a drawing"),
+        ("text/html", b"kept<frame src=https://x.org>", "a frame"),
         ("multipart/mixed; boundary=A", b"--A\n\nkept", "damaged"),
     ],
 )
@@ -351,6 +354,10 @@ def test_forwarded_html_is_quoted_even_in_base64() -> None:
     inner = base64.b64encode(b"From: *Jun* <j@example.org>\nContent-Type: text/html\n\n<s>one</s>")
     message = parse("Content-Type: message/rfc822\nContent-Transfer-Encoding: base64", inner)
     assert shown_html(message) == "<p>*Jun*:</p><blockquote><p><s>one</s></p></blockquote>"
+
+
+def test_calendar_without_a_name_gets_one_that_the_board_accepts() -> None:
+    assert parse("Content-Type: text/calendar", b"BEGIN:VCALENDAR").files == [("calendar.ics", b"BEGIN:VCALENDAR")]
 
 
 def test_url_beside_a_path_stays_a_link() -> None:

@@ -29,6 +29,7 @@ _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neigh
 class _Guess:
     codec: str
     is_doubtful: bool
+    close_codecs: tuple[str, ...] = ()  # Those that chardet finds nearly as likely.
 
 
 class Decoder:
@@ -82,19 +83,22 @@ class Decoder:
         if self._archive_codec and read(data, self._archive_codec) == read(data, rival):
             return rival
         self.has_doubtful_label = True
-        self.doubts.append(f"it is read as {labelled}, as its label says; if it is garbled, import again with --charset {rival}")
+        self.doubts.append(f"it is read as its label says ({labelled}); if garbled, import it again with --charset {rival}")
         return labelled
 
     def _without_label(self, data: bytes) -> str:
         if _valid_share(data, "utf-8") > 0.75:  # Other charsets hardly ever form that many valid sequences.
             return "utf-8"
-        if self._archive_codec and _valid_share(data, self._archive_codec) >= 0.5:
-            return self._archive_codec
         guess = _guess(data)
+        if self._archive_codec and _valid_share(data, self._archive_codec) >= 0.5:
+            plausible_texts = (read(data, codec) for codec in (guess.codec, *guess.close_codecs))
+            if read(data, self._archive_codec) not in plausible_texts:  # An archive may mix charsets.
+                self.doubts.append(f"it is read as --charset says, but looks more like {guess.codec}")
+            return self._archive_codec
         if self._archive_codec:
             self.doubts.append(f"it is not in the charset that --charset names, so {guess.codec} was guessed")
         elif guess.is_doubtful:
-            self.doubts.append(f"its charset was guessed as {guess.codec}; if it is garbled, import again with --charset")
+            self.doubts.append(f"its charset was guessed as {guess.codec}; if it is garbled, import it again with --charset")
         return guess.codec
 
 
@@ -106,9 +110,11 @@ def _guess(data: bytes) -> _Guess:
     codec = codec_of(best["encoding"])
     if codec is None:
         return _Guess(_WESTERN, is_doubtful=True)
-    close_codecs = [codec_of(other["encoding"]) for other in candidates if other["confidence"] * LEAD_MIN > best["confidence"]]
-    readings = {read(sample, close_codec) for close_codec in close_codecs if close_codec}
-    return _Guess(codec, is_doubtful=best["confidence"] < CONFIDENCE_MIN or len(readings) > 1)
+    close = [other["encoding"] for other in candidates if other["confidence"] * LEAD_MIN > best["confidence"]]
+    close_codecs = tuple(filter(None, map(codec_of, close)))
+    readings = {read(sample, close_codec) for close_codec in close_codecs}
+    is_doubtful = best["confidence"] < CONFIDENCE_MIN or len(readings) > 1
+    return _Guess(codec, is_doubtful, close_codecs)
 
 
 def _rival_of(codec: str, data: bytes) -> str | None:

@@ -22,7 +22,7 @@ from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
 from board_web.importing.links import Links
 from board_web.importing.message import Message, markdown_of, without_addresses
-from board_web.importing.models import Entry, digest
+from board_web.importing.models import NAME_MAX, Entry, digest
 from board_web.importing.quoted_mail import mark_quoted_mail
 from board_web.importing.repairing import AWAITS_REPAIR, Repairs
 from board_web.importing.report import Report
@@ -211,6 +211,8 @@ class Converter:
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
         if len(message.text) > TEXT_MAX:
             builder.losses.append(f"only the first {TEXT_MAX:,} characters were converted")
+        if len(message.name) > NAME_MAX:
+            builder.remarks.append(f"its author's name is cut to {NAME_MAX} characters")
         if not message.is_verbatim and addresses.breaks_a_link(markdown, self._is_author):
             builder.losses.append("a link may not work, because an e-mail address was removed from it")
         content = builder.build(hide_addresses(markdown), self.spool.files(spooled.key), heading)

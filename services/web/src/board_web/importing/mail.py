@@ -37,8 +37,8 @@ SEPARATOR = re.compile(
 _SEPARATOR_AND_HEADERS = re.compile(
     rb"""
     .*+\n
-    (?: (?: [!-9;-~]++: | [ \t] | >From[ ] ) .*+\n ){0,1000}?  # A line such as "Cost: 5" may be a header, but proves nothing.
-    (?: From | Date | Subject | Message-ID | Received | Return-Path | Content-Type | X-[\w-]+ ) [ ]*:
+    (?: (?: [!-9;-~]++ [ ]*: | [ \t] | >From[ ] ) .*+\n ){0,1000}?  # "Cost: 5" may be a header, but proves nothing.
+    (?: From | To | Date | Subject | Message-ID | Received | Return-Path | Content-Type | X-[\w-]+ ) [ ]*:
     """,
     re.VERBOSE | re.IGNORECASE,
 )

@@ -100,7 +100,7 @@ class _Reader:
             label, _language, value = name
             return self._decoder.text(value.encode("latin-1", "surrogateescape"), label).strip()
         if not name and part.get_content_type() == "text/calendar":
-            return "invitation.ics"
+            return "calendar.ics"
         return self._decoder.header(part.get_filename() or part.get_content_type().replace("/", "."), charset)
 
     def _text(self, part: Mail) -> Text:

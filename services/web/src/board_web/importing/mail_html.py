@@ -65,6 +65,8 @@ def convert(html: str, file_numbers: Mapping[str, int]) -> Text:
         text.losses.append(f"only the first {len(beginning):,} characters of its HTML were read")
     if re.search(r"<(?:svg|math)\b", beginning, re.IGNORECASE):
         text.losses.append("a drawing or a formula in its HTML is left out")
+    if re.search(r"<frame\b", beginning, re.IGNORECASE):
+        text.losses.append("a frame in its HTML is left out")
     visible, hidden = html_hidden.without_hidden(CONTROLS.sub("", beginning), _ATTRIBUTES, _SCHEMES)
     text.has_hidden_words = hidden.has_words
     hidden_urls = {unquote(url) for url in hidden.picture_urls}
@@ -214,7 +216,7 @@ class _Converter(MarkdownConverter):
         elif label:
             link = text.replace(label, self._link(label, url))
         else:
-            link = f" {self._link(_label(url.split('/')[2]), url)} "
+            link = f" {self._link(_label(CONTROLS.sub('', unquote(url.split('/')[2]))), url)} "
         if before.endswith("!"):
             link = f" {link}"  # ![ would begin a picture.
         pictures = self._pictures_in_link

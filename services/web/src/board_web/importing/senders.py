@@ -110,8 +110,11 @@ def _person(header: str, decode: _Decode) -> Person:
     if found is None and (disguised := _DISGUISED_ADDRESS.fullmatch(header[:FROM_MAX])):
         repeats_address = "@" in disguised["name"] or disguised["name"] == disguised["address"]
         return Person(header[:2] + NAMELESS_END if repeats_address else _unquoted(disguised["name"]), "")
-    name = _ADDRESS.sub("", header)
-    name = re.sub(r"<[^<>]*>?|[>\\]|\(\)", "", name).strip()
+    if re.search("[<(]", header):
+        name = re.sub(r"<[^<>]*>", "", header)
+    else:  # Without brackets, every word with an @ is an address, even a malformed one.
+        name = " ".join(word for word in _ADDRESS.sub("@", header).split() if "@" not in word)
+    name = re.sub(r"<[^<>]*|[>\\]|\(\)", "", _ADDRESS.sub("", name)).strip(", ")
     if name.startswith("(") and name.endswith(")"):
         name = name[1:-1]
     return Person(_unquoted(name), address_of(found))
