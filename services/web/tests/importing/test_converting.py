@@ -196,6 +196,14 @@ def test_shortened_name_is_reported(board):
     assert "name is cut to 60 characters" in board.report
 
 
+def test_json_lines_in_an_old_charset_are_reported_and_can_be_settled(board):
+    archive = in_charset('{"id": 1, "date": "2020-01-02", "text": "ještě"}', "latin2")
+    board.run(archive)
+    assert "guessed" in board.report
+    board.run(archive, "--charset=latin2")
+    assert board.tree() == {"ještě": {}}
+
+
 def test_unknown_charset_is_refused(board):
     with pytest.raises(CommandError, match="'czech' is not a usable charset"):
         board.run(mail(1, "Hike", "text"), "--charset=czech")

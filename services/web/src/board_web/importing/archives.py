@@ -50,7 +50,7 @@ class _RawMessage:
 def read(path: Path, file: BufferedReader, complain: Complain, charset: str | None = None) -> Iterator[tuple[str, Message]]:
     """Yield each message with its place, such as "a.mbox, line 7". `complain` gets a sentence about each that is left out.
 
-    `charset` is that of mail without a usable label. Raises CommandError for a file of another format.
+    `charset` is that of text without a usable label. Raises CommandError for a file of another format.
     """
     lines = dropwhile(lambda line: not line.data.strip(), _lines(path, file, complain))
     first_line = next(lines, None)
@@ -74,7 +74,7 @@ def read(path: Path, file: BufferedReader, complain: Complain, charset: str | No
 def _detect_format(path: Path, first_line: bytes, charset: str | None) -> _Format:
     if first_line.lstrip().startswith(b"{"):
         directory = path.parent.resolve()
-        return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory))
+        return _Format(begins_message=bytes.strip, parse=lambda raw: json_lines.parse(bytes(raw), directory, charset))
     if mail.SEPARATOR.match(first_line):
         return _Format(
             begins_message=mail.SEPARATOR.match, parse=lambda raw: mail.parse(raw, charset), is_message=mail.has_headers

@@ -13,7 +13,8 @@ from rest_framework import serializers
 from servicekit.outbox.publishing import now
 
 from board_web import picture_sizes
-from board_web.importing import mail, optional_fields
+from board_web.importing import optional_fields
+from board_web.importing.charsets import Decoder
 from board_web.importing.message import Message
 
 _LINK_DESTINATION = re.compile(
@@ -53,9 +54,10 @@ class _UnusableFile(Exception):
     """Says why a file is left out. The post shows the reason, so it must not have a path of the server."""
 
 
-def parse(raw: bytes, directory: Path) -> Message:
+def parse(raw: bytes, directory: Path, charset: str | None = None) -> Message:
     """Return the line's message, with the paths of its files in the resolved `directory`. Raises ValueError."""
-    given = _given_fields(raw)
+    decoder = Decoder(charset)
+    given = _given_fields(decoder.text(raw, label=None))
     form = LineInput(data=given)
     if not form.is_valid():
         raise ValueError(json.dumps(form.errors))
@@ -78,15 +80,16 @@ def parse(raw: bytes, directory: Path) -> Message:
         readers=line["readers"],
         optional=optional,
     )
+    message.problems += decoder.doubts
     positions = _add_files(message, line["files"], directory)
     if message.is_markdown:
         message.text = _link_attachments(message.text, positions)
     return message
 
 
-def _given_fields(raw: bytes) -> dict[str, Any]:
+def _given_fields(line: str) -> dict[str, Any]:
     """Return the fields that have a value. A database's export writes null or "" for the others."""
-    fields = json.loads(mail.decode(raw, None))
+    fields = json.loads(line)
     if not isinstance(fields, dict):
         raise ValueError("it is not a JSON object")
     return {name: value for name, value in fields.items() if value not in ("", None)}
