@@ -300,7 +300,6 @@ class Steps:
         text.edited_by_staff = person is not text.writer
         if text.edited_by_staff:
             self.run.notifications.decided(text, person, reason)
-            self._reports_close(text, person)
             corrections.check_log(self.run, person, text, reason)
 
     @step(weight=4)

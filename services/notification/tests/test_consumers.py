@@ -79,6 +79,16 @@ def test_member_who_takes_a_name_later_is_not_notified_of_older_mentions(board: 
     assert not Notification.objects.exists()
 
 
+def test_mention_of_a_former_name_outlasts_edits_until_it_is_removed(board: Any) -> None:
+    post = board.post(MINJI, "@jun come on Friday")
+    board.rename(JUN, "Kim")
+    for day in ("Monday", "Sunday"):
+        board.edit_post(post, content=f"@jun come on {day}")
+        assert board.summary(JUN) == [("mention", 1, False)]
+    board.edit_post(post, content="@ann come on Sunday")
+    assert board.summary(JUN) == []
+
+
 def test_renamed_member_keeps_their_mentions_and_gets_only_later_ones_of_the_new_name(board: Any) -> None:
     before = board.post(MINJI, "@jun")
     board.post(MINJI, "@kim")

@@ -38,6 +38,8 @@ def store_member(
     stored_member = notifier.find_member(member_id)
     if stored_member is not None and stored_member.version > member.version:
         return
+    if stored_member is not None and stored_member.name == name:  # A change of case does not affect mentions.
+        member.renamed_at = stored_member.renamed_at
     notifier.save_member(member)
     if stored_member is not None and (stored_member.name, stored_member.joined_at) == (name, joined_at):
         return

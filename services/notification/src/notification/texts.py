@@ -112,14 +112,27 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
         text.board_id = int(content.board_id)
     text.excerpt = (kept.title or excerpt(kept.body)) if kept is not None else ""
     words = mentions.words_in(f"{kept.title}\n\n{kept.body}") if kept is not None else []
-    stored_words = set() if is_new else {mention.word for mention in where(Mention, "text_id = %s", text.key)}
+    stored = [] if is_new else list(where(Mention, "text_id = %s", text.key))
+    stored_words = {mention.word for mention in stored}
     if removed_words := stored_words - set(words):
         text.mentions.filter(word__in=removed_words).delete()
     if kept is not None and (new_words := [word for word in words if word not in stored_words]):
         at = datetime.fromisoformat(kept.written_at)
         new_mentions = resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words])
+        _keep_renamed_members(notifier, [mention for mention in stored if mention.word in removed_words], new_mentions)
         Mention.objects.bulk_create(_made_by_writer(text, new_mentions) if kept.edited_by_staff else new_mentions)
     return bool(words)
+
+
+def _keep_renamed_members(notifier: Notifier, removed: list[Mention], added: list[Mention]) -> None:
+    """Let a mention of a former name outlast an edit of the words behind it, which makes it look removed and added."""
+    for old in removed:
+        member = None if old.member_id is None else notifier.find_member(old.member_id)
+        if member is None or member.had_name_at(old.at):
+            continue
+        for new in added:
+            if new.member_id is None and set(mentions.names_in(new.word)) & set(mentions.names_in(old.word)):
+                new.member_id, new.at = old.member_id, old.at
 
 
 def _made_by_writer(text: Text, new_mentions: list[Mention]) -> list[Mention]:

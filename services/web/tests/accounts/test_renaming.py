@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 from at_once import at_once
-from board_web.accounts import events, expiry, renaming, services
+from board_web.accounts import events, expiry, renaming, selectors, services
 from board_web.accounts.models import FormerName, User
 from board_web.mail import reset_mail
 from board_web.personal import export, leaving
@@ -89,6 +89,12 @@ def test_a_reset_finds_present_and_former_names_in_any_script() -> None:
     olga = person("Ольга")
     renaming.change_own(olga, "Ελένη")
     assert reset_mail._recipients("ольга") == reset_mail._recipients("Ελένη") == [olga.id]
+
+
+def test_a_mention_of_a_former_name_links_to_no_member_with_a_shorter_name() -> None:
+    renaming.change_own(person("Jun"), "JUN")
+    renaming.change_own(person("Jun Park"), "hiker")
+    assert selectors.mentioned_by(["Jun Park", "Jun"]) == {"Jun Park": None, "Jun": "JUN"}
 
 
 def test_of_concurrent_changes_one_gets_a_name_and_one_counts_for_a_member() -> None:

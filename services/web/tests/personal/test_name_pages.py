@@ -31,6 +31,7 @@ def test_a_change_by_staff_is_logged_and_shown_to_the_member(join: Join) -> None
     assert "already taken" in staff.post(page, name="Olga").text
     for _ in range(2):
         assert staff.post(page, name="Kim", reason="asked for it").location == "/mod/u/Kim"
+    assert "Kim" in staff.get("/mod/u/minji").text
     log = staff.get("/modlog").text
     assert log.count("Name changed") == 1 and "minji" not in log
     assert "Staff have changed your name" in member.get("/members").text

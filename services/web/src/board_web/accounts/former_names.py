@@ -9,7 +9,7 @@ from datetime import timedelta
 from django.db.models import Q, QuerySet
 from servicekit.outbox.publishing import now, publish, unit_of_work
 
-from board_web.accounts import events
+from board_web.accounts import events, selectors
 from board_web.accounts.models import FormerName, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
@@ -18,7 +18,7 @@ RESERVATION = timedelta(days=30)  # The texts of the pages repeat this.
 
 def reserve(user: User) -> None:
     """Reserve the user's present name. Call it in the transaction that changes the name."""
-    keys = {"skeleton": skeleton(user.name), "plain_name": plain(user.name)}
+    keys = {"folded_name": user.folded_name, "skeleton": skeleton(user.name), "plain_name": plain(user.name)}
     user.former_names.update_or_create(name=user.name, defaults={**keys, "reserved_until": now() + RESERVATION})
 
 
@@ -28,8 +28,10 @@ def reserved_near(typed: str) -> QuerySet[FormerName]:
 
 
 def owner_of(name: str) -> User | None:
-    """Return the account for which this name is reserved, ignoring case and character width."""
-    return next((former.user for former in reserved_near(name) if fold(former.name) == fold(name)), None)
+    """Return the account that has this name, or for which it is reserved, ignoring case and character width."""
+    if holder := selectors.user_by_name(name):
+        return holder
+    return next((former.user for former in reserved_near(name) if former.folded_name == fold(name)), None)
 
 
 def accounts_for_log_in(typed: str) -> QuerySet[User]:

@@ -95,6 +95,7 @@ class FormerName(models.Model):
 
     user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="former_names")
     name = models.CharField(max_length=NAME_MAX)
+    folded_name = models.CharField(max_length=KEY_MAX, db_index=True)
     skeleton = models.CharField(max_length=KEY_MAX, db_index=True)
     plain_name = models.CharField(max_length=KEY_MAX, db_index=True)
     reserved_until = models.DateTimeField()

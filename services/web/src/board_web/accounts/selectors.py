@@ -10,7 +10,7 @@ from django.db.models import Case, Q, QuerySet, Value, When
 from django.db.models.functions import Coalesce
 from django.utils import timezone
 
-from board_web.accounts.models import Departure, User
+from board_web.accounts.models import Departure, FormerName, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
 LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
@@ -94,14 +94,25 @@ def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
         name_by_word = {word: _mentioned[word] for word in word_set if word in _mentioned}
     # A word may be a name with a suffix attached, so `names_in` lists the names that it could mean. The first that exists wins.
     if candidates := {word: mentions.names_in(mentions.fold(word)) for word in word_set - name_by_word.keys()}:
-        users = User.objects.filter(folded_name__in={name for names in candidates.values() for name in names})
-        rows = users.values_list("folded_name", "name", "is_waiting")
-        members = {folded: None if is_waiting else name for folded, name, is_waiting in rows}  # No mention until approved.
+        members = _mentionable_names({name for names in candidates.values() for name in names})
         new_names = {word: next((members[name] for name in names if name in members), None) for word, names in candidates.items()}
         with _lock:
             _mentioned.update(new_names)
         name_by_word |= new_names
     return name_by_word
+
+
+def _mentionable_names(folded_names: set[str]) -> dict[str, str | None]:
+    """Map each name that is taken to its display form, or to None if it is a waiting account's or a former one.
+
+    Such a name still counts as the longest match, so that a former "Jun Park" does not become a mention of Jun.
+    """
+    present = User.objects.filter(folded_name__in=folded_names).values_list("folded_name", "name", "is_waiting")
+    former = FormerName.objects.filter(folded_name__in=folded_names).values_list("folded_name", "name", Value(True))
+    names: dict[str, str | None] = {}
+    for folded, name, is_unusable in present.union(former):
+        names[folded] = names.get(folded) if is_unusable else name
+    return names
 
 
 def forget_names() -> None:

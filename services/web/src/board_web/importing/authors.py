@@ -90,7 +90,7 @@ def _has_doubtful_claim(author: Author) -> bool:
     """Release 1.0.0 gave an address's texts to a member of any name. With a new row, that claim is decided again."""
     if author.address_key or author.member_id is None:
         return False
-    member = User.objects.filter(id=author.member_id).first()
+    member = User.objects.filter(id=author.member_id, renamed_at=None).first()  # A new name says nothing about the claim.
     return member is not None and not names.agree(member.name, author.name)
 
 

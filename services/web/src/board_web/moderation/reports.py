@@ -199,6 +199,8 @@ def deciding(kind: Kind, subject_id: int, *, up_to: int | None = None) -> Iterat
 
 def close_for(decision: Mapping[str, Any]) -> None:
     """Close the reports that preceded a decision of another service: about its subject, or about the texts that it removed."""
+    if decision["action"] == "edit":  # Staff who correct a typo may not have seen the reports.
+        return
     if decision["action"] in REMOVED_KINDS:
         condition = Q(kind=REMOVED_KINDS[decision["action"]], writer_id=decision["subject_id"])
     else:

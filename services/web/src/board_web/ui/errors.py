@@ -97,7 +97,7 @@ def _nothing_here(request: HttpRequest) -> HttpResponse:
 
 
 def _not_allowed(request: HttpRequest) -> HttpResponse:
-    return _page(request, 403, _("You don't have permission to do this."), _("Only the author can edit or delete it."))
+    return _page(request, 403, _("You don't have permission to do this."), _("Only the author and staff can edit or delete it."))
 
 
 def staff_only(request: HttpRequest) -> HttpResponse:

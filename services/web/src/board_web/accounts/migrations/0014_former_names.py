@@ -15,6 +15,7 @@ class Migration(migrations.Migration):
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("user", models.ForeignKey("accounts.user", on_delete=models.CASCADE, related_name="former_names")),
                 ("name", models.CharField(max_length=20)),
+                ("folded_name", models.CharField(max_length=200, db_index=True)),
                 ("skeleton", models.CharField(max_length=200, db_index=True)),
                 ("plain_name", models.CharField(max_length=200, db_index=True)),
                 ("reserved_until", models.DateTimeField()),

@@ -9,9 +9,8 @@ from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import NotFound
 
-from board_web.accounts import profiles, selectors, standing
+from board_web.accounts import former_names, profiles, selectors, standing
 from board_web.accounts.models import User
-from board_web.accounts.selectors import user_by_name
 from board_web.moderation import removals
 from board_web.moderation.forms import CHOOSE, SuspendForm
 from board_web.moderation.models import Removal
@@ -29,7 +28,7 @@ ACCOUNTS = 30
 def find(request: HttpRequest, user: User) -> HttpResponse:
     """Redirect to the account with the given name, or list the newest, suspended and staff accounts."""
     name = request.GET.get("name", "")
-    if person := user_by_name(name):
+    if person := former_names.owner_of(name):
         return see_other(reverse("moderation:account", args=[person.name]))
     if name and selectors.imported_authors_named(name).exists():
         return no_account(request, name)
@@ -60,7 +59,7 @@ def no_account(request: HttpRequest, name: str) -> HttpResponse:
 @for_staff
 def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Show `person`'s account to the staff member `user`, with one form to suspend it and one for all other changes."""
-    person = user_by_name(name)
+    person = former_names.owner_of(name)
     if person is None:
         return no_account(request, name)
     is_suspension = request.POST.get("action") == "suspend"

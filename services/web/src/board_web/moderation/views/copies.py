@@ -4,8 +4,9 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404, render
 from django.views.decorators.http import require_safe
 
+from board_web.accounts import former_names
 from board_web.accounts.models import User
-from board_web.accounts.selectors import people_of, user_by_name
+from board_web.accounts.selectors import people_of
 from board_web.moderation import reports, subjects
 from board_web.moderation.models import ReportedText
 from board_web.moderation.views.staff import CASES, page_number
@@ -26,7 +27,7 @@ def show_closed(request: HttpRequest, user: User) -> HttpResponse:
     number, name = page_number(request), request.GET.get("about", "")
     closed = reports.recently_closed().select_related("text", "reporter", "writer")
     if name:
-        if (person := user_by_name(name)) is None:
+        if (person := former_names.owner_of(name)) is None:
             raise Http404
         closed = closed.filter(writer=person)
     found = list(closed[(number - 1) * CASES : number * CASES + 1])  # CASES is the page size; one more shows if a page follows.

@@ -8,9 +8,10 @@ from django.urls import reverse, reverse_lazy
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 
+from board_web.accounts import former_names
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
-from board_web.accounts.selectors import people_of, user_by_name
+from board_web.accounts.selectors import people_of
 from board_web.clients.http import Refused
 from board_web.moderation import blocks, reports, shown, subjects
 from board_web.moderation.forms import ReportForm
@@ -68,7 +69,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
 @signed_in
 def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Block a user, or unblock them with `blocked=0`. A GET, as after logging in, redirects to the page with the button."""
-    person = user_by_name(name)
+    person = former_names.owner_of(name)
     if person is None:
         return nobody(request)  # The 404 page for an unknown user.
     if request.method == "POST" and request.POST.get("blocked") == "0":

@@ -22,7 +22,6 @@ from servicekit.upkeep.republishing.tables import day_of
 
 from board_web.accounts import former_names
 from board_web.accounts.models import User
-from board_web.accounts.selectors import user_by_name
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
@@ -273,7 +272,7 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
 
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
-        person = user_by_name(name) or former_names.owner_of(name)
+        person = former_names.owner_of(name)
         if person is None or (person.is_waiting and not request.user.is_staff):
             return nobody(request)  # A 404 page. Only staff may know of accounts that are waiting for approval.
         if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):

@@ -19,7 +19,8 @@ addEventListener("pageshow", () => {
 addEventListener("keydown", (event) => {
   if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.isComposing && event.target.matches("textarea")) {
     event.preventDefault();
-    event.target.form.requestSubmit();
+    // A form that can either delete or hide needs an explicit choice.
+    if (!event.target.form.querySelector(".danger ~ [formaction]")) event.target.form.requestSubmit();
   }
 });
 
