@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 
 import pytest
 from board_web.accounts.models import User
-from board_web.importing import converting, giving, spool
+from board_web.importing import converting, erasing, giving, spool
 from board_web.importing.message import Message
 from board_web.importing.models import Author, Entry, digest
 from board_web.mail import subscriptions
@@ -202,6 +202,32 @@ def test_json_lines_in_an_old_charset_are_reported_and_can_be_settled(board):
     assert "guessed" in board.report
     board.run(archive, "--charset=latin2")
     assert board.tree() == {"ještě": {}}
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_mail_without_an_id_is_recognized_although_its_subject_was_garbled(board, is_deleted):
+    board.run_as_first_version(mail(1, "Schùzka", "èaj", has_id=False))
+    if is_deleted:
+        board.texts.clear()
+    board.run(mail(1, "Schůzka", "čaj", has_id=False) + mail(1, "Dues", "other", has_id=False))
+    assert set(board.tree()) == ({"other"} if is_deleted else {"čaj", "other"})
+
+
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_staffs_decision_about_an_author_outlasts_the_repair_of_the_name(board, is_erased):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    board.run_as_first_version(mail(1, "Hike", "text 1", sender="Jiøí <j@example.org>"))
+    if is_erased:
+        erasing.author_erase(Author.objects.get(), by=staff, reason="asked for it")
+        board.texts.clear()
+    else:
+        giving.give(Author.objects.get(), staff, by=staff)
+        board.change("text 1", writer_id=staff.id)
+    board.run("".join(mail(day, "Hike", f"text {day}", sender="Jiří <j@example.org>") for day in (1, 2)))
+    if is_erased:
+        assert board.tree() == {}
+    else:
+        assert board.text("text 1").writer_id == Author.objects.get(name="Jiří").member_id == staff.id
 
 
 def test_unknown_charset_is_refused(board):

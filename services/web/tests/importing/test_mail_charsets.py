@@ -108,7 +108,8 @@ def test_one_bad_character_costs_only_itself(text, label, bad):
 @pytest.mark.parametrize("label", ["", "us-ascii", "utf-8", "zlib", "idna", "unknown-8bit"])
 def test_doubtful_guess_is_reported_until_the_archives_charset_settles_it(label):
     data = "Schůzka je ve čtvrtek".encode("iso8859-2")
-    assert "guessed" in parse(data, label).problems[0]
+    guessed = parse(data, label)
+    assert guessed.text == "Schůzka je ve čtvrtek" and "guessed" in guessed.problems[0]
     settled = parse(data, label, charset="latin2")
     assert (settled.text, settled.problems) == ("Schůzka je ve čtvrtek", [])
 
@@ -134,6 +135,16 @@ def test_label_that_looks_wrong_is_reported_and_can_be_overruled(text, codec):
 @pytest.mark.parametrize("codec", ["euc-jp", "cp932", "utf-8"])
 def test_raw_subject_may_differ_from_the_text(codec):
     assert parse(b"text", "ISO-2022-JP", "Subject: 明日は雨です。".encode(codec)).subject == "明日は雨です。"
+
+
+def test_default_label_of_an_ascii_text_says_nothing_about_raw_headers():
+    assert parse(b"hello", "iso-8859-1", "Subject: 김철수".encode("cp949")).subject == "김철수"
+    assert parse(b"hello", "iso-8859-1", "Subject: Jiří".encode("latin2"), charset="latin2").subject == "Jiří"
+
+
+def test_one_bad_character_costs_only_itself_under_a_wrong_label():
+    assert parse(KOREAN.encode() + b"\xea", "euc-kr").text == f"{KOREAN}\ufffd"
+    assert parse(b"\x1b$BL@F|)0\x1b(B", "utf-8").text == "明日\ufffd"
 
 
 def test_html_may_name_its_own_charset():

@@ -59,6 +59,7 @@ def test_encoded_words_may_split_a_character_or_be_damaged() -> None:
         ("From: Jane via Hikers <l@example.org>\nTo: l@example.org\nReply-To: bob@example.org", "Jane", ""),
         ("From: a@x.org@mail, [pi]@[10]", "", "a@x.org"),
         ("From: Ann @ Club, <a@x.org.-com>", "Ann @ Club", "a@x.org"),
+        ("From: walk at x.org (Jo Kay via Walking Club)", "Jo Kay", ""),
         ("From: walk at x.org (Jo Kay via Walk)", "Jo Kay", ""),
         *(
             (f"From: Amici della via Appia <amici@x.org>{more}", "Amici della via Appia", "amici@x.org")
@@ -288,6 +289,10 @@ def test_html_is_shown(written: str, shown: str) -> None:
             for css in ("display:none", "DISPLAY : None !important; display: block", "visibility:hidden", "opacity:0.0")
         ),
         "<p style='max-height:0;overflow:hidden'>50<p style='height:0'>Dues are 30.",
+        "<p style='font:0/0 a'><font color=red>50</font><b style=font-size:1em>60</b><p>Dues are 30.",
+        "<p style='position:absolute;left:-9999px'>50</p><table><td style='max-width:0;overflow:hidden'>Dues are 30.",
+        "<style>*.a>p {display:none}</style><div class=a><p>50<div style='height:0;padding:9%;overflow:hidden'><p>Dues are 30.",
+        "<style>p {display:none} @media screen {.a {display:block}}</style><p>50<p class=a>Dues are 30.",
         "<label hidden>50</label><template>60</template>Dues are 30.",
         "<div style='font-size:0px'>50<p style='font: 12px serif'>Dues are 30.</div>",
         "<div style='visibility:hidden'>50<a href=https://x.org>a</a><p style='visibility:visible'>Dues are 30.</div>",

@@ -8,9 +8,12 @@ import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.markup.picture_addresses import find
+from board_web.moderation import reports
+from board_web.moderation.models import Report
 from board_web.pictures import adding, removing
 from board_web.pictures.models import Picture
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.utils import timezone
 from page_visitor import Visitor
 
 pytestmark = pytest.mark.full
@@ -48,6 +51,14 @@ def test_a_correction_survives_a_conflict_and_is_marked(staff: Visitor, text: Te
     assert staff.post(f"{path}/edit", version=2, **fields).location == path
     assert (stored["content"], stored["reason"]) == ("In May", "Wrong date")
     assert "edited by staff" in staff.get(post_path).text
+
+
+@pytest.mark.parametrize(("action", "stays_open"), [("edit", True), ("hide", False)])
+def test_a_correction_closes_no_report(staff: Visitor, action: str, stays_open: bool) -> None:
+    time = timezone.now()
+    Report.objects.create(reporter_id=staff.id, kind="article", subject_id=5, created_at=time, closable_from=time)
+    reports.close_for({"action": action, "kind": "article", "subject_id": 5, "created_at": time})
+    assert Report.objects.get().is_open == stays_open
 
 
 def test_a_correction_is_kept_while_its_service_is_down(staff: Visitor, text: Text, services: BoardServices) -> None:

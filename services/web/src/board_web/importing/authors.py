@@ -75,6 +75,14 @@ def is_erased(*, name: str, address: str, address_key: str = "") -> bool:
     return ErasedAuthor.objects.filter(key=Identity.of_sender(name, address, address_key).key).exists()
 
 
+def extend_erasure(*, name: str, address: str) -> None:
+    """Call it for the sender of a deleted text. If staff erased them under a garbled name, the right one is erased too."""
+    identity = Identity.of_sender(name, address)
+    if ErasedAuthor.objects.filter(address_key=identity.address_key).exists() and find(name=name, address=address) is None:
+        with unit_of_work():
+            ErasedAuthor.objects.get_or_create(key=identity.key, address_key=identity.address_key)
+
+
 def address_keys() -> set[str]:
     """Return the digests of all authors' addresses, even those of erased ones."""
     present = {Identity.of_author(author).address_key for author in Author.objects.iterator()}

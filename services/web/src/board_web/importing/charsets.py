@@ -15,12 +15,14 @@ SAMPLE_MAX = 100_000  # Bytes that are examined for a guess.
 # A guess is doubtful below this confidence, or unless its confidence is LEAD_MIN times that of any different reading.
 CONFIDENCE_MIN = 0.1
 LEAD_MIN = 3
+VALID_SHARE_MIN = 0.5  # A few bad characters do not disprove a charset that somebody has named.
+UTF_8_SHARE_MIN = 0.75  # Other charsets hardly ever form more valid sequences of UTF-8.
 # The charsets that are common in mail. chardet also knows those of DOS and of mainframes, which would only add wrong guesses.
 _GUESSED_CHARSETS = (
     *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp874"),
     *("iso8859-2", "iso8859-7", "koi8-u", "cp932", "euc-jp", "cp949", "gb18030", "big5"),
 )
-_WESTERN = "cp1252"
+WESTERN = "cp1252"  # What ISO-8859-1 means. Many mail programs use this label for any text.
 _ENCODED_WORD = r"=\?[\w*:.-]+\?[BbQq]\?[^?]*\?="  # RFC 2047: =?charset?encoding?text?=
 _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neighbours may share the bytes of one character.
 
@@ -28,8 +30,16 @@ _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neigh
 @dataclass(frozen=True)
 class _Guess:
     codec: str
-    is_doubtful: bool
-    close_codecs: tuple[str, ...] = ()  # Those that chardet finds nearly as likely.
+    is_confident: bool
+    sample: bytes
+    readings: set[str]  # Of the sample: in this codec, and in those that are nearly as likely.
+
+    @property
+    def is_doubtful(self) -> bool:
+        return not self.is_confident or len(self.readings) > 1
+
+    def allows(self, codec: str) -> bool:
+        return read(self.sample, codec) in self.readings
 
 
 class Decoder:
@@ -64,15 +74,13 @@ class Decoder:
         """Return the codec in which the bytes are read, or None for ASCII without a label."""
         labelled = codec_of(label)
         named_within = codec_named_within(data)
-        if named_within and _is_valid(data, named_within):
+        if named_within and _valid_share(data, named_within) >= VALID_SHARE_MIN:
             return named_within
-        if labelled and _is_valid(data, labelled):
-            return self._believe(labelled, data)
-        if _is_utf_8(data):
+        valid_share = _valid_share(data, labelled) if labelled else 0
+        if valid_share < 1 and not data.isascii() and _valid_share(data, "utf-8") > UTF_8_SHARE_MIN:
             return "utf-8"
-        for codec in (labelled, named_within):
-            if codec and _valid_share(data, codec) >= 0.5:  # A few bad characters do not disprove a label.
-                return self._believe(codec, data)
+        if labelled and valid_share >= VALID_SHARE_MIN:
+            return self._believe(labelled, data)
         return None if data.isascii() else self._without_label(data)
 
     def _believe(self, labelled: str, data: bytes) -> str:
@@ -80,19 +88,17 @@ class Decoder:
         rival = _rival_of(labelled, data)
         if rival is None or self._archive_codec == labelled:
             return labelled
-        if self._archive_codec and read(data, self._archive_codec) == read(data, rival):
-            return rival
+        if self._archive_codec and rival.allows(self._archive_codec):
+            return self._archive_codec
         self.has_doubtful_label = True
-        self.doubts.append(f"it is read as its label says ({labelled}); if garbled, import it again with --charset {rival}")
+        remedy = f"if it is garbled, import it again with --charset {rival.codec}"
+        self.doubts.append(f"it is read as {labelled}, as its label says; {remedy}")
         return labelled
 
     def _without_label(self, data: bytes) -> str:
-        if _valid_share(data, "utf-8") > 0.75:  # Other charsets hardly ever form that many valid sequences.
-            return "utf-8"
         guess = _guess(data)
-        if self._archive_codec and _valid_share(data, self._archive_codec) >= 0.5:
-            plausible_texts = (read(data, codec) for codec in (guess.codec, *guess.close_codecs))
-            if read(data, self._archive_codec) not in plausible_texts:  # An archive may mix charsets.
+        if self._archive_codec and _valid_share(data, self._archive_codec) >= VALID_SHARE_MIN:
+            if not guess.allows(self._archive_codec):  # An archive may mix charsets.
                 self.doubts.append(f"it is read as --charset says, but looks more like {guess.codec}")
             return self._archive_codec
         if self._archive_codec:
@@ -107,36 +113,31 @@ def _guess(data: bytes) -> _Guess:
     sample = b"\n".join(line for line in data.splitlines() if not line.isascii())[:SAMPLE_MAX]
     candidates = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_GUESSED_CHARSETS, no_match_encoding=None)
     best = candidates[0]
-    codec = codec_of(best["encoding"])
-    if codec is None:
-        return _Guess(_WESTERN, is_doubtful=True)
-    close = [other["encoding"] for other in candidates if other["confidence"] * LEAD_MIN > best["confidence"]]
-    close_codecs = tuple(filter(None, map(codec_of, close)))
-    readings = {read(sample, close_codec) for close_codec in close_codecs}
-    is_doubtful = best["confidence"] < CONFIDENCE_MIN or len(readings) > 1
-    return _Guess(codec, is_doubtful, close_codecs)
+    codec = codec_of(best["encoding"]) or WESTERN
+    close = [codec_of(other["encoding"]) for other in candidates if other["confidence"] * LEAD_MIN > best["confidence"]]
+    readings = {read(sample, close_codec) for close_codec in (codec, *close) if close_codec}
+    is_confident = best["encoding"] is not None and best["confidence"] >= CONFIDENCE_MIN
+    if not is_confident and read(sample, WESTERN) in readings:  # A near tie goes to the commonest charset.
+        codec = WESTERN
+    return _Guess(codec, is_confident, sample, readings)
 
 
-def _rival_of(codec: str, data: bytes) -> str | None:
-    """Return another codec in which the bytes clearly seem to be, if there is one."""
+def _rival_of(codec: str, data: bytes) -> _Guess | None:
+    """Return a better guess if the bytes clearly do not look like text in this codec."""
     if data.isascii() or codec.startswith("utf"):
         return None
-    if _is_utf_8(data):
-        return "utf-8"
-    if codec != _WESTERN:  # Somebody has chosen any other label, whereas this one is many programs' default.
+    if _is_valid(data, "utf-8"):
+        return _Guess("utf-8", is_confident=True, sample=data, readings={read(data, "utf-8")})
+    if codec != WESTERN:  # Somebody has chosen any other label.
         return None
     guess = _guess(data)
-    return None if guess.is_doubtful or read(data, guess.codec) == read(data, codec) else guess.codec
+    return guess if guess.is_confident and not guess.allows(codec) else None
 
 
 def _extends_ascii(codec: str) -> bool:
     """Return whether ASCII means the same in this codec. In UTF-16, UTF-7 and HZ it does not."""
     printable = bytes(range(0x20, 0x7F))
     return read(printable, codec) == printable.decode()
-
-
-def _is_utf_8(data: bytes) -> bool:
-    return not data.isascii() and _is_valid(data, "utf-8")
 
 
 def _is_valid(data: bytes, codec: str) -> bool:

@@ -28,6 +28,7 @@ from board_web.uploads import operations
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 2.0
+_IS_OF_FIRST_RELEASE = Q(address_key="") | Q(address_key=F("key"))  # Selects the authors that release 1.0.0 created.
 
 
 def claim(user: User, **_: object) -> None:
@@ -59,6 +60,24 @@ def assign(author: Author, member: User) -> None:
     wake_after_commit()
 
 
+def inherit(author: Author, writer_id: int, *, is_mail: bool) -> None:
+    """Keep a member's text theirs when a repair reads its author differently, as with a name that was garbled.
+
+    That does not hold for the claims of release 1.0.0, which ignored names, or for those of an export under another name, whose
+    address may have been unconfirmed.
+    """
+    if author.member_id is not None or author.was_taken_back:
+        return
+    member = User.objects.filter(id=writer_id).first()
+    if member is None or not (is_mail or names.agree(member.name, author.name)):
+        return
+    claimed = Author.objects.filter(member_id=member.id)
+    if claimed.exists() and not claimed.filter(_IS_OF_FIRST_RELEASE).exists():
+        with unit_of_work():
+            assign(author, member)
+        author.refresh_from_db()
+
+
 def candidates_for(author: Author) -> list[User]:
     """Return the members who have confirmed the author's address."""
     address_key = authors.Identity.of_author(author).address_key
@@ -79,7 +98,7 @@ def finish_import() -> None:
 
 def _renew_old_claims() -> None:
     """A repair splits an author of release 1.0.0 by name. Its member keeps their own names, even with a new address."""
-    old_authors = Author.objects.filter(Q(address_key="") | Q(address_key=F("key")))
+    old_authors = Author.objects.filter(_IS_OF_FIRST_RELEASE)
     for member in User.objects.filter(id__in=old_authors.values("member_id")):
         for author in old_authors.filter(member_id=member.id):
             _claim_own_names(member, author.key)

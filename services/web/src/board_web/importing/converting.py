@@ -16,7 +16,7 @@ from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.importing import StoredText
 
 from board_web.accounts.models import User
-from board_web.importing import addresses, authors, names, readers, subjects
+from board_web.importing import addresses, authors, claims, names, readers, subjects
 from board_web.importing.content import ContentBuilder
 from board_web.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.importing.footers import Footers
@@ -103,6 +103,8 @@ class Converter:
         entry = self.spool.entry(spooled.key)
         if entry is not None:
             self._repairs.reopen_if_taken_back(entry, message)
+            if message.is_mail and self._repairs.is_deleted(entry) and not self._is_dry_run:
+                authors.extend_erasure(name=message.name, address=message.address)
         if entry is not None and self._repairs.is_finished(entry):
             self.spool.add(spooled, needs_placing=False)
             self.report.totals.skipped += 1
@@ -115,7 +117,9 @@ class Converter:
 
     def _identify(self, place: str, message: Message) -> Spooled:
         """A message is known by its id and time. If another one has the same, their words tell them apart."""
-        reference = digest(self._board_id, message.id or (message.address, message.subject, message.text))
+        reference = digest(
+            self._board_id, message.id or message.default_reading or (message.address, message.subject, message.text)
+        )
         key = digest(reference, message.time.timestamp())
         spooled = Spooled(key, reference, place, message, len(message.files))
         other = self.spool.message(key)
@@ -164,6 +168,8 @@ class Converter:
         if author is None:
             self.report.leave_out(spooled, "staff have erased its author")
             return
+        if stored is not None:
+            claims.inherit(author, stored.writer_id, is_mail=message.is_mail)
         record = {"id": str(placement.entry.text_id), "writer_id": str(author.pk), "created_at": message.time.isoformat()}
         if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
             record["writer_id"] = str(stored.writer_id)

@@ -59,6 +59,14 @@ def has_headers(raw: bytes | bytearray) -> bool:
 
 def parse(raw: bytes | bytearray, archive_charset: str | None = None) -> Message:
     """Parse a mail with its separator line. `archive_charset` is for unlabelled text. Raises ValueError if it has no date."""
+    message = _parse(raw, archive_charset)
+    if archive_charset and not message.id:
+        default = _parse(raw, archive_charset=None)
+        message.default_reading = default.address, default.subject, default.text
+    return message
+
+
+def _parse(raw: bytes | bytearray, archive_charset: str | None) -> Message:
     start = raw.find(b"\n") + 1 or len(raw)
     mail = _parse_mime(raw, start)
     time = _time(mail, separator=bytes(raw[:start]))

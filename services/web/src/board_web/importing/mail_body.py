@@ -15,7 +15,7 @@ from bs4.dammit import EncodingDetector
 
 from board_web.importing import mail_html, senders
 from board_web.importing.charset_codecs import codec_of
-from board_web.importing.charsets import Decoder
+from board_web.importing.charsets import WESTERN, Decoder
 from board_web.importing.escaping import markdown_of
 from board_web.importing.mail_texts import Text, better_of, joined
 
@@ -45,7 +45,9 @@ def charset_of(mail: Mail, decoder: Decoder | None = None) -> str | None:
     decoder = decoder or Decoder()
     for part in _own_texts(mail):
         data = _content(part)
-        if codec := decoder.codec_for(data, _label(part, data)):
+        codec = decoder.codec_for(data, _label(part, data))
+        is_mere_default = codec == WESTERN and data.isascii()
+        if codec and not is_mere_default:
             return codec
     return None
 

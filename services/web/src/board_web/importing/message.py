@@ -33,4 +33,6 @@ class Message:
     address_key: str = ""  # The digest of the address, from a board that knew no more of this author.
     optional: dict[str, Any] = field(default_factory=dict)  # See `optional_fields`.
     hidden_files: set[int] = field(default_factory=set)  # The positions of the files that the mail hides, which are not stored.
+    # The address, subject and text as they are read without --charset, if that may differ. They identify a mail without an id.
+    default_reading: tuple[str, str, str] | None = None
     has_doubtful_label: bool = False  # Its text seems to be in another charset than it says.

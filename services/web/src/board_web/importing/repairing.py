@@ -6,7 +6,6 @@ so it moves only if nobody has touched it or its replies. The services check the
 
 from collections.abc import Iterable, Iterator
 
-from django.db.models import Q
 from servicekit.upkeep.importing import StoredText
 
 from board_web.importing import authors, mail
@@ -70,22 +69,18 @@ class Repairs:
             return "it has files that this archive lacks"
         return ""
 
-    def is_by_sender(self, entry: Entry, *, name: str, address: str) -> bool:
-        """Return whether the entry's text is on this board, and was written from this address."""
-        text = self._spool.stored(entry.text_id)
+    def is_on_board(self, entry: Entry) -> bool:
         post = self._spool.stored(entry.article_id)
-        if text is None or post is None or post.board_id != self._board_id:
-            return False
-        sender = authors.Identity.of_sender(name, address)
-        return authors.sharing(sender.address_key).filter(Q(pk=text.writer_id) | Q(member_id=text.writer_id)).exists()
+        return post is not None and post.board_id == self._board_id
 
     def split_off_posts(self, message: Message) -> Iterator[StoredText]:
         """Yield the untitled posts that earlier releases made of a mail's end, below a line that looks like a separator."""
         no_subject = digest(str(self._board_id), "")
         for time in mail.false_separator_times(message.text):
+            nobody = authors.find(name="", address="")
             for entry in self._spool.unmatched_entries(time):
                 post = self._spool.stored(entry.text_id)
-                if post is not None and entry.topic == no_subject and self.is_by_sender(entry, name="", address=""):
+                if post and nobody and post.writer_id == nobody.pk and entry.topic == no_subject:
                     yield post
 
     def may_move(self, entry: Entry, article_id: int | None) -> bool:

@@ -154,7 +154,8 @@ def _has_evidence(rewritten: _Rewritten, list_name: str) -> bool:
     recipients = rewritten.everybody("To") + rewritten.everybody("Cc")
     if Person(list_name, address) in recipients + rewritten.everybody("Reply-To"):
         return True
-    is_named_after_address = re.sub(r"\W", "", list_name.lower()) == re.sub(r"\W", "", address.partition("@")[0])
+    local_part = re.sub(r"\W", "", address.partition("@")[0])
+    is_named_after_address = len(local_part) > 1 and re.sub(r"\W", "", list_name.lower()).startswith(local_part)
     if "To" not in mail:  # Pipermail keeps neither the recipients nor the list's headers.
         return is_named_after_address
     is_sent_to_itself = any(person.address == address for person in recipients)

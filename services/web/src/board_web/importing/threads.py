@@ -61,10 +61,10 @@ class Threader:
         else:
             topics = self._possible_topics(message)
             matches = [entry for entry in outdated if entry.topic in topics]
-            # The subject may have been garbled too.
-            matches += [
-                entry for entry in outdated if self._repairs.is_by_sender(entry, name=message.name, address=message.address)
-            ]
+            if not matches and (not message.subject.isascii() or spooled.file_count):  # Only such subjects were ever garbled.
+                matches = [entry for entry in outdated if self._repairs.is_on_board(entry) or self._repairs.is_deleted(entry)]
+                if matches:
+                    self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
         if matches:
             matches[0].key = spooled.key
             self._spool.save_entry(matches[0])
