@@ -89,7 +89,7 @@ class _Steps:
         for note in outcome["notes"]:
             self.terminal.say(note)
         if any(board.readers == "members" for board in boards):
-            self.terminal.say("check /mod/sign-up: while sign-up is open, anybody can join and read the members' boards")
+            self.terminal.say("warning: while sign-up is open, anybody can join and read the members' boards; check /mod/sign-up")
         filled = [board for board in boards if board.messages.stat().st_size > 0]
         return [_Part(board.slug, outcome["ids"].get(board.slug, NO_BOARD), [board.messages], board.readers) for board in filled]
 

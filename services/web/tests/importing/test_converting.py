@@ -230,6 +230,11 @@ def test_staffs_decision_about_an_author_outlasts_the_repair_of_the_name(board, 
         assert board.text("text 1").writer_id == Author.objects.get(name="Jiří").member_id == staff.id
 
 
+def test_text_that_looks_like_the_start_of_a_mail_is_reported(board):
+    board.run(mail(1, "Hike", "start\nFrom Ann on Sat May  4 10:00:00 2019\nSubject: boots\n\nend"))
+    assert "(boots): it names no sender" in board.report
+
+
 def test_unknown_charset_is_refused(board):
     with pytest.raises(CommandError, match="'czech' is not a usable charset"):
         board.run(mail(1, "Hike", "text"), "--charset=czech")

@@ -158,6 +158,8 @@ class Converter:
         stored = self.spool.stored(placement.entry.text_id)
         if stored is not None:
             self._report_doubtful_claim(stored, spooled)
+            if message.is_mail:
+                self._remove_split_off_posts(spooled)
         if self._is_dry_run:
             self._texts(placement, spooled, self._dry_run_files_of(message))
             self._count(placement.entry)
@@ -174,13 +176,12 @@ class Converter:
         if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
             record["writer_id"] = str(stored.writer_id)
         self._write(placement, record | self._texts(placement, spooled, AuthorFiles(author)))
-        if stored is not None and message.is_mail:
-            self._remove_split_off_posts(spooled)
         self._count(placement.entry)
 
     def _remove_split_off_posts(self, spooled: Spooled) -> None:
         for post in self._repairs.split_off_posts(spooled.message):
-            self._write_repair(post, {"id": str(post.id), "remove": True})
+            if not self._is_dry_run:
+                self._write_repair(post, {"id": str(post.id), "remove": True})
             self.report.note(spooled, f"its end had become the post {post.id}, which is removed unless somebody has touched it")
 
     def _report_doubtful_claim(self, stored: StoredText, spooled: Spooled) -> None:
@@ -217,6 +218,8 @@ class Converter:
         builder = ContentBuilder(message, store, CONTENT_MAX if is_post else COMMENT_MAX, hide_addresses)
         if len(message.text) > TEXT_MAX:
             builder.losses.append(f"only the first {TEXT_MAX:,} characters were converted")
+        if message.is_mail and not (message.name or message.address):
+            builder.remarks.append("it names no sender, so it may be damaged, or the end of the mail before it")
         if len(message.name) > NAME_MAX:
             builder.remarks.append(f"its author's name is cut to {NAME_MAX} characters")
         if not message.is_verbatim and addresses.breaks_a_link(markdown, self._is_author):
