@@ -46,4 +46,5 @@ def test_only_the_deployments_ask_where_they_run():
     source = Path(board_cli.__file__).parent
     question = re.compile(r"is_inside\(|helm_release\(|environ\S*MARK\b|isinstance\(deployment\(")
     asking = {path.relative_to(source).parts[0] for path in source.rglob("*.py") if question.search(path.read_text("utf-8"))}
-    assert asking == {"deployment", "kubernetes"}  # The chart's own jobs need the name of their release.
+    # The chart's own jobs need the name of their release, and `_retired.py` defines `is_inside` for released programs.
+    assert asking == {"deployment", "kubernetes", "_retired.py"}
