@@ -3,9 +3,25 @@
 Arguments: bootstrap servers, the worker's number, a directory for its state.
 """
 
+import faulthandler
 import sys
 
 from quixstreams import Application, State
+from quixstreams.kafka.producer import Producer
+
+# librdkafka can block for ever when it sends offsets (docs/transactions.md, Limits).
+WATCHDOG_SECONDS = 15
+
+
+def with_watchdog(call):
+    def watched(*arguments, **options):
+        faulthandler.dump_traceback_later(WATCHDOG_SECONDS, exit=True)
+        try:
+            return call(*arguments, **options)
+        finally:
+            faulthandler.cancel_dump_traceback_later()
+
+    return watched
 
 
 def count(_: bytes, state: State) -> bytes:
@@ -15,6 +31,7 @@ def count(_: bytes, state: State) -> bytes:
 
 
 def main(bootstrap_servers: str, number: str, directory: str) -> None:
+    Producer.send_offsets_to_transaction = with_watchdog(Producer.send_offsets_to_transaction)
     application = Application(
         broker_address=bootstrap_servers,
         consumer_group="workers",
