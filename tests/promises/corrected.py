@@ -50,4 +50,4 @@ def check(board: RunningBoard, story: Json) -> None:
         assert (text["content"], text["edited_by_staff"]) == ("In May", True)
     assert f'name="shown_name" value="{NEW_NAME}"' in logged_in(board, OLD_NAME).get("/settings").text
     assert board.ask("web", "POST", "accounts", {"name": OLD_NAME, "password": PASSWORD}).status_code == 409
-    assert "were taken back" in logged_in(board, WRITER).get(f"/mod/authors/{story['author']}").text
+    assert "회수한 글" in logged_in(board, WRITER).get(f"/mod/authors/{story['author']}").text
