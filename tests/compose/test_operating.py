@@ -1,4 +1,4 @@
-"""Tests the procedures of docs/operating.md under Compose: erasure, a public address, backup and restore, and secure mode.
+"""Tests the procedures of docs/operating.md under Compose: erasure, a public address, backups, a move, and secure mode.
 
 `project` is a running Compose project: `run(...)` runs a Compose command (`attempt` also lets it fail), `board(...)` runs the
 project's `board` command line tool, and `inside(container, ...)` runs a command in a container. `project.addresses()` is a client
@@ -9,6 +9,7 @@ events (the "projection") with the services' databases.
 import re
 import subprocess
 import zipfile
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -95,6 +96,38 @@ def test_backup_is_restored_into_another_project(project: Project, tmp_path: Pat
         assert (shown.headers["X-Source"], shown.json()["comment_count"]) == ("projection", 1)
         output = copy.board("verify")
         assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
+    finally:
+        copy.run("down", "--volumes", "--timeout", "15")
+        project.run("up", "--wait")
+
+
+def test_club_moves_to_another_project_in_one_command(project: Project) -> None:
+    def as_staff(site: Project) -> partial:
+        token = site.board("token", "chair", "--staff").strip()
+        return partial(site.addresses().made, "article", headers={"Authorization": f"Bearer {token}"})
+
+    old, copy = as_staff(project), Project(name=f"{project.name}-moved")
+    board_id = old("POST", "boards", {"slug": "inner", "name_ko": "안", "name_en": "Inner", "reading": "members"})["id"]
+    mail = "From j  Tue Jul 10 11:29:44 2012\nFrom: j@example.org\nSubject: Sněžka\n\ntext\n".encode("latin2")
+    assert piped(project, "board", "import", "--board=inner", "--charset=latin2", "-", given=mail).returncode == 0
+    (imported,) = old("GET", "articles", board_id=board_id)["items"]
+    index = project.addresses().post("Start here", board_id)
+    assert old("PATCH", f"articles/{index['id']}", {"content": f"[trip](/a/{imported['id']})"})["edited_by_staff"]
+    assert old("PATCH", f"articles/{imported['id']}", {"content": f"[index](/a/{index['id']})"})["edited_by_staff"]
+    export = piped(project, "board", "export", "-")
+    assert export.returncode == 0, export.stderr
+    old("PATCH", f"boards/{board_id}", {"reading": "everybody"})  # The other tests expect a site without private boards.
+    project.run("stop", "--timeout", "15")
+    try:
+        copy.run("up", "--wait")
+        moved = piped(copy, "board", "import", "-", given=export.stdout)
+        assert moved.returncode == 0, moved.stderr
+        new = as_staff(copy)
+        (board,) = [board for board in new("GET", "boards")["items"] if board["slug"] == "inner"]
+        index, trip = new("GET", "articles", board_id=board["id"])["items"]
+        assert (board["reading"], trip["title"]) == ("members", "Sněžka")
+        assert (index["content"], trip["content"]) == (f"[trip](/a/{trip['id']})", f"[index](/a/{index['id']})")
+        assert "no difference" in copy.board("verify")
     finally:
         copy.run("down", "--volumes", "--timeout", "15")
         project.run("up", "--wait")
