@@ -164,3 +164,9 @@ Content-Type: multipart/mixed; boundary=A\n\n--A\nContent-Type: text/plain; char
 
 def test_ascii_headers_stay_beside_a_text_in_utf_16():
     assert parse("Hi".encode("utf-16-le"), "utf-16le", b"Subject: Rota").subject == "Rota"
+
+
+@pytest.mark.parametrize("label", ["utf-8", "iso-8859-1"])
+def test_quoted_escape_sequence_does_not_overrule_a_label_that_fits(label):
+    text = "Jörg got this: \x1b$BL@F|$O1+$G$9!#\x1b(B"
+    assert parse(text.encode(label), label).text == text

@@ -1,6 +1,7 @@
 """Chooses the charset for the text and the headers of a mail (ADR 0181).
 
-A label that fits is believed. Only bytes without a usable label are guessed, by chardet in `_guess`.
+A label that fits is believed. Only bytes without a usable label are read as chardet guesses, in `_guess`. Its guess also
+decides whether the report doubts a label.
 """
 
 import re
@@ -73,10 +74,13 @@ class Decoder:
     def codec_for(self, data: bytes, label: str | None) -> str | None:
         """Return the codec in which the bytes are read, or None for ASCII without a label."""
         labelled = codec_of(label)
-        named_within = codec_named_within(data)
-        if named_within and _valid_share(data, named_within) >= VALID_SHARE_MIN:
-            return named_within
         valid_share = _valid_share(data, labelled) if labelled else 0
+        named_within = codec_named_within(data)
+        # A text that fits its label may only quote an escape sequence. Pure ASCII fits nearly every label, so it proves none.
+        is_label_proven = valid_share == 1 and not data.isascii()
+        required_share = 1 if is_label_proven else VALID_SHARE_MIN
+        if named_within and _valid_share(data, named_within) >= required_share:
+            return named_within
         if valid_share < 1 and not data.isascii() and _valid_share(data, "utf-8") > UTF_8_SHARE_MIN:
             return "utf-8"
         if labelled and valid_share >= VALID_SHARE_MIN:

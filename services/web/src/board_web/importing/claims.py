@@ -1,4 +1,4 @@
-"""Gives an imported author's texts and files to the member who confirms their address.
+"""Gives an imported author's texts and files to the member who confirms their address, or whom staff choose (`giving`).
 
 A claim sets the author's `member_id` and `due_at`. The worker then does the hand-over, each step of which can be repeated, and
 clears `due_at`. Until then, no sweep removes a file of the author or of the member (see `holds`).

@@ -17,7 +17,7 @@ from board_web.pictures import uses
 
 # Raise it when a repeated import should convert finished messages again. Release 1.0.0 has version 1, and 1.1.0 has 2.
 IMPORTER_VERSION = 3
-AWAITS_REPAIR = 0  # Stands in for the version while a text lacks a file only because its author's quota is full.
+AWAITS_REPAIR = 0  # Stands in for the version of a text that must be converted again, as for a file beyond the quota.
 
 
 class Repairs:
