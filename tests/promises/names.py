@@ -19,6 +19,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
 
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
 # Maps a module to its names. A member of a class is listed as "Class.member".
 Names = dict[str, list[str]]
 # Each service is a Django project, and is imported in a process of its own. Everything else shares one process.
@@ -77,13 +80,25 @@ def released() -> dict[str, Names]:
     return found
 
 
+def service_environment(directory: Path) -> dict[str, str]:
+    """Return the variables that a service's settings and its `wsgi.py` check on import, and write their files."""
+    public_key = Ed25519PrivateKey.generate().public_key()
+    (directory / "public.pem").write_bytes(public_key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
+    (directory / "secret").write_text("signs nothing")
+    return {
+        "DATABASE_URL": f"sqlite:///{directory}/db",
+        "DJANGO_SECRET_KEY_FILE": f"{directory}/secret",
+        "TOKEN_PUBLIC_KEY_FILE": f"{directory}/public.pem",
+        "VALKEY_URL": "redis://127.0.0.1:1/0",  # Nothing listens there. The default port may belong to another server.
+    }
+
+
 def missing(checkout: Path, python: str, process: str, names: Names) -> dict[str, str]:
     """Import the names with this interpreter. Return the error for each "module" or "module:name" that fails."""
     call = f"import runpy; runpy.run_path({__file__!r})['report']()"
     shell = [] if process == LIBRARIES else [str(checkout / "services" / process / "manage.py"), "shell", "--no-imports"]
     with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "secret").write_text("signs nothing")
-        environment = {"DATABASE_URL": f"sqlite:///{directory}/db", "DJANGO_SECRET_KEY_FILE": f"{directory}/secret"}
+        environment = service_environment(Path(directory))
         command, given = [python, *shell, "-c", call], json.dumps(names)
         done = subprocess.run(command, input=given, cwd=directory, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -111,7 +126,7 @@ def report() -> None:
     for module_name, names in json.load(sys.stdin).items():
         try:
             module = importlib.import_module(module_name)
-        except Exception as error:  # noqa: BLE001 - any failure to import is what this reports
+        except (Exception, SystemExit) as error:  # noqa: BLE001 - any failure to import is what this reports
             errors[module_name] = repr(error)
             continue
         for name in names:
