@@ -213,6 +213,12 @@ def test_mail_without_an_id_is_recognized_although_its_subject_was_garbled(board
     assert set(board.tree()) == ({"other"} if is_deleted else {"čaj", "other"})
 
 
+def test_mail_without_an_id_does_not_replace_another_senders_mail_of_the_same_time(board):
+    board.run_as_first_version(mail(1, "Hike", "by Ann", sender="Ann <ann@example.org>", has_id=False))
+    board.run(mail(1, "Schůzka", "by Bob", sender="Bob <bob@example.org>", has_id=False))
+    assert board.tree() == {"by Ann": {}, "by Bob": {}}
+
+
 @pytest.mark.parametrize("is_erased", [False, True])
 def test_staffs_decision_about_an_author_outlasts_the_repair_of_the_name(board, is_erased):
     staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())

@@ -6,6 +6,7 @@ so it moves only if nobody has touched it or its replies. The services check the
 
 from collections.abc import Iterable, Iterator
 
+from django.db.models import Q
 from servicekit.upkeep.importing import StoredText
 
 from board_web.importing import authors, mail
@@ -68,6 +69,17 @@ class Repairs:
         if file_count > spooled.file_count + len(uses.ids_in(spooled.message.text)):
             return "it has files that this archive lacks"
         return ""
+
+    def may_be_by_sender(self, entry: Entry, message: Message) -> bool:
+        """Return whether the entry's text is on this board and from the message's address, or is deleted and has no author."""
+        if self.is_deleted(entry):
+            return True
+        text = self._spool.stored(entry.text_id)
+        if text is None or not self.is_on_board(entry):
+            return False
+        sender = authors.Identity.of_sender(message.name, message.address)
+        is_writer = Q(pk=text.writer_id) | Q(member_id=text.writer_id)
+        return authors.sharing(sender.address_key).filter(is_writer).exists()
 
     def is_on_board(self, entry: Entry) -> bool:
         post = self._spool.stored(entry.article_id)

@@ -62,7 +62,7 @@ class Threader:
             topics = self._possible_topics(message)
             matches = [entry for entry in outdated if entry.topic in topics]
             if not matches and (not message.subject.isascii() or spooled.file_count):  # Only such subjects were ever garbled.
-                matches = [entry for entry in outdated if self._repairs.is_on_board(entry) or self._repairs.is_deleted(entry)]
+                matches = [entry for entry in outdated if self._repairs.may_be_by_sender(entry, message)]
                 if matches:
                     self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
         if matches:
