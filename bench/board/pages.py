@@ -38,13 +38,15 @@ TITLE = "Pages"
 SEEDED = "seeded"
 ROUNDS, REQUESTS, STARTS = 5, 100, 3
 TIMEOUT_SECONDS = 60.0
-# Runs `./board up` without the services in the first arguments.
+# Runs `./board up` without the services in the first argument. Its usual announcement needs the address of web.
 UP_WITHOUT = """
 import sys
 from board_cli.__main__ import main
 from board_cli.services import SERVICES
 for name in sys.argv.pop(1).split():
     del SERVICES[name]
+from board_cli.commands import up
+up._announce = lambda terminal, *_, **__: terminal.say("ready")
 sys.exit(main())
 """
 
