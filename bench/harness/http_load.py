@@ -13,6 +13,8 @@ from urllib.parse import urlsplit
 import uvloop
 
 CONNECTIONS = 16
+# Connections are opened one after another. Otherwise the first worker of a server that wakes up often accepts all of them.
+CONNECT_INTERVAL_SECONDS = 0.005
 TIMEOUT_SECONDS = 60.0
 CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)")
 
@@ -32,7 +34,10 @@ def saturate(url: str, seconds: float, body: Any = None, token: str = "") -> int
 
     async def run() -> int:
         async with asyncio.timeout(seconds + TIMEOUT_SECONDS):
-            clients = [_repeat(address.hostname, address.port, request, deadline) for _ in range(CONNECTIONS)]
+            clients = []
+            for _ in range(CONNECTIONS):
+                clients.append(asyncio.create_task(_repeat(address.hostname, address.port, request, deadline)))
+                await asyncio.sleep(CONNECT_INTERVAL_SECONDS)
             return sum(await asyncio.gather(*clients))
 
     return uvloop.run(run())
