@@ -50,8 +50,8 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--jit-seconds",
         type=float,
-        default=180.0,
-        help="the longest wait for Kafka's JIT compiler before each measurement; 0 does not wait (default 180)",
+        default=300.0,
+        help="the longest wait for Kafka's JIT compiler before each measurement; 0 does not wait (default 300)",
     )
     parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
     parser.add_argument("--update", action="store_true", help="with --only: replace these rows in bench/RESULTS.md")
