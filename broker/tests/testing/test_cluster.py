@@ -4,10 +4,12 @@
 all injected failures. `_wait(condition, message)` polls, and fails with the message.
 """
 
+import threading
 from collections.abc import Iterator
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.failures import Failure
 from tinykraft.testing.cluster import Cluster
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import (
@@ -42,6 +44,38 @@ def repair_cluster(cluster: Cluster) -> Iterator[None]:
     """Repair the shared cluster, so that every test starts with a healthy one."""
     yield
     cluster.mend()
+
+
+@pytest.mark.full
+def test_entering_waits_for_a_broker_whose_metadata_lags(monkeypatch: pytest.MonkeyPatch) -> None:
+    late = Cluster(2, controllers=1, partitionable=True)
+    start_second = late.brokers[2].start
+    healing = threading.Timer(0.5, late.heal)
+
+    def start_unnoticed() -> None:
+        late._wait(lambda: bool(late.metadata().brokers), "broker 1 does not serve")
+        late.cut(1, 3)
+        start_second()
+        healing.start()
+
+    monkeypatch.setattr(late.brokers[2], "start", start_unnoticed)
+    with late, Connections(late.brokers[1].bootstrap_servers, "tests") as connections:
+        listed_ids = connections.node_ids()
+        healing.join()
+    assert listed_ids == [1, 2]
+
+
+@pytest.mark.full
+def test_a_cluster_starts_although_its_settings_refuse_our_connections() -> None:
+    login = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
+    settings = {
+        "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.mechanism.inter.broker.protocol": "PLAIN",
+        "listener.name.plaintext.plain.sasl.jaas.config": login,
+    }
+    with Cluster(2, settings) as guarded, pytest.raises(Failure):
+        guarded.metadata()
 
 
 @pytest.mark.full

@@ -201,6 +201,8 @@ class Cluster(Access):
             self._proxies.start()
         try:
             self._all(lambda node_id: self.brokers[node_id].start())
+            # librdkafka fails its requests to a broker as soon as another broker's Metadata response lacks that one.
+            self._wait(lambda: not any(map(self._lacks_a_broker, self.broker_ids)), "the brokers do not all list each other")
             self._grant_first_rights()
         except BaseException:
             self.__exit__(None, None, None)
@@ -218,6 +220,15 @@ class Cluster(Access):
                 self._proxies.stop()
             if self._temporary is not None:
                 self._temporary.cleanup()
+
+    def _lacks_a_broker(self, node_id: int) -> bool:
+        """Return whether this broker's metadata is known to be incomplete. The test's settings may refuse our connection."""
+        try:
+            with self._connect(self.brokers[node_id].bootstrap_servers) as connections:
+                listed_ids = connections.node_ids()
+        except (Failure, KafkaError):
+            return False
+        return len(listed_ids) < len(self.broker_ids)
 
     def _all(self, do: Callable[[int], object]) -> None:
         """Call `do` with each node id, in parallel."""
