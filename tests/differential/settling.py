@@ -3,6 +3,8 @@
 Each wait is for an exact state. If that never comes, the sequence goes on, and the comparison shows what is amiss.
 """
 
+import time
+
 from differential.messages import Values, errors, find, succeeded
 from differential.symbols import Symbols
 from differential.target import SHARED_TOPICS, Target, poll
@@ -27,6 +29,10 @@ def settle(target: Target, symbols: Symbols, api: str, request: Values, answer: 
         target.await_metadata()
     if api in END_TRANSACTIONS and request["transactional_id"]:
         poll(lambda: _has_written_markers(target, request["transactional_id"]))
+    if api == "Produce":
+        # With LogAppendTime, two batches of the same millisecond would tie in a search for the largest timestamp.
+        appended_ms = max(find(answer, "log_append_time_ms"), default=-1)
+        poll(lambda: time.time_ns() // 1_000_000 > appended_ms, 1)
     may_append = api == "Produce" or (api in END_TRANSACTIONS and request["transactional_id"])
     if creates_topics or api in CHANGE_PARTITIONS or (may_append and len(target.nodes) > 1):
         poll(lambda: _replicas_agree(target, symbols))
