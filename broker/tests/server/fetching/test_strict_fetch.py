@@ -63,9 +63,10 @@ def test_a_wait_counts_only_the_partitions_limit_and_ends_with_the_segment(node:
     assert sizes(asked.answers[0]) == [100]
 
 
-def test_missing_partitions_come_last_in_an_entry_of_their_own(node: Node) -> None:
+@pytest.mark.parametrize("replica_id", [-1, 9], ids=["consumer", "follower"])
+def test_missing_partitions_come_last_in_an_entry_of_their_own(node: Node, replica_id: int) -> None:
     node.topic("u")
-    response = node.ask(request(wanted("u", 0, 0), wanted("t", 0)), BY_NAME)
+    response = node.ask(request(wanted("u", 0, 0), wanted("t", 0), replica_id=replica_id), BY_NAME)
     assert [topic.topic for topic in response.responses] == ["u", "t", "u"]
 
 

@@ -367,13 +367,15 @@ def test_topic_recreated_during_the_wait_is_unknown(node: Node) -> None:
     assert asked.answers[0].responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION  # type: ignore[attr-defined]
 
 
-def test_a_session_knows_the_name_of_its_deleted_topic(node: Node) -> None:
+@pytest.mark.parametrize("replica_id", [-1, 9], ids=["consumer", "follower"])
+def test_a_session_knows_the_name_of_its_deleted_topic(node: Node, replica_id: int) -> None:
     topic = wanted(node.topic("t"), 0)
     topic.topic_id = node.topic_id("t")
-    session_id = node.ask(request(topic, session_epoch=0), 13).session_id
+    session_id = node.ask(request(topic, replica_id=replica_id, session_epoch=0), 13).session_id
 
     def error(epoch: int, *topics: FetchTopic) -> int:
-        return node.ask(request(*topics, session_id=session_id, session_epoch=epoch), 13).responses[0].partitions[0].error_code
+        fetch = request(*topics, replica_id=replica_id, session_id=session_id, session_epoch=epoch)
+        return node.ask(fetch, 13).responses[0].partitions[0].error_code
 
     delete(node, "t")
     assert error(1) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

@@ -33,7 +33,7 @@ class Wanted:
     last_fetched_epoch: int = -1
     log_start_offset: int = -1
     told: tuple[int, int] = UNTOLD
-    # The name that a consumer's topic id had when it was first resolved. It outlives the topic.
+    # The name that the topic id had when it was first resolved. It outlives the topic.
     topic_name: str | None = None
 
 

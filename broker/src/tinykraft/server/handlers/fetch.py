@@ -148,8 +148,10 @@ class PendingFetch:
         # By topic, whether the client may read it; None when it may read all.
         self._may_read: dict[str, bool] | None = {} if broker.authorizer.is_enabled and not reader.is_follower else None
         self._min_bytes = min(request.min_bytes, self._max_bytes)
+        # A test broker orders every response as Kafka does, but cuts only a consumer's.
+        self._is_test_broker: bool = broker.config.value("request.strict.enable")
         self._strict: StrictFetch | None = None
-        if not reader.is_follower and broker.config.value("request.strict.enable"):
+        if self._is_test_broker and not reader.is_follower:
             self._strict = StrictFetch(self._min_bytes, read_committed=reader.read_committed)
         self._is_invalid = request.max_bytes < 0 or request.isolation_level not in ISOLATION_LEVELS
         self._by_id = context.api_version >= TOPIC_IDS_SINCE
@@ -321,9 +323,7 @@ class PendingFetch:
         return partition
 
     def _name_of(self, topic_id: uuid.UUID, wanted: Wanted) -> str | None:
-        """Resolve a topic id. As in Kafka, a consumer's session or waiting fetch still knows the name of a deleted topic."""
-        if self._reader.is_follower:
-            return self._broker.replicas.name_of(topic_id)
+        """Resolve a topic id. As in Kafka, a session or a waiting fetch still knows the name of a deleted topic."""
         if wanted.topic_name is None:
             wanted.topic_name = self._broker.replicas.name_of(topic_id)
         return wanted.topic_name
@@ -358,7 +358,7 @@ class PendingFetch:
             self._respond_empty()
             return
         self._broker.replicas.metrics.served(size, to_follower=self._reader.is_follower)
-        if self._strict is not None:
+        if self._is_test_broker:
             found = sorted(found, key=_rank_in_kafka)
         responses: list[FetchableTopicResponse] = []
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
@@ -370,7 +370,7 @@ class PendingFetch:
             topic_id, name, index = result.key
             topic = topics.get((topic_id, name))
             # Kafka groups only neighbouring partitions, so a topic can have several entries.
-            if topic is None or (self._strict is not None and topic is not responses[-1]):
+            if topic is None or (self._is_test_broker and topic is not responses[-1]):
                 topic = topics[topic_id, name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
                 responses.append(topic)
             data = self._partition_data(result, is_small=size <= COPIED_BYTES_MAX)
