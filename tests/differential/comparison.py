@@ -64,6 +64,8 @@ def have_diverged(step: Step, kafka: Values, ours: Values) -> bool:
     """Whether the brokers may now be in different states, so that further differences would only follow from this one."""
     if _matches(step.api, READ_ONLY) or (step.api == "Fetch" and step.values.get("session_epoch", -1) == -1):
         return False
+    if step.api == "Fetch" and errors(kafka) != errors(ours):
+        return True  # A fetch session remembers a refused partition's parameters, and reports that partition again.
     return (kafka.get("outcome"), bool(errors(kafka))) != (ours.get("outcome"), bool(errors(ours))) or any(
         word in difference.kind for difference in differences(step, kafka, ours) for word in DIVERGING
     )

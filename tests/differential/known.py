@@ -163,7 +163,6 @@ KNOWN = (
             and (
                 min(_sent(difference, "max_bytes", "partition_max_bytes")) < 0
                 or _sent(difference, "isolation_level")[0] not in (0, 1)
-                or (_continues_a_session(difference) and "LEADER_EPOCH on Kafka" in difference.kind)
             )
         ),
         reason="Both refuse such a client, and bad input gets a clear error here.",

@@ -2,7 +2,7 @@
 
 import pytest
 from differential import known
-from differential.comparison import differences
+from differential.comparison import differences, have_diverged
 from differential.session import Step
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -35,3 +35,15 @@ def test_one_batch_over_the_limit_is_tolerated_if_another_partition_is_refused(e
     extra_batch = differences(Step(0, "Fetch", 12, request), response(ErrorCode.NONE, []), response(error, [{}] * count))[-1]
     assert extra_batch.kind == "Fetch responses.partitions.records: more here"
     assert known.has_reason(extra_batch) == is_known
+
+
+@pytest.mark.parametrize(
+    ("session_epoch", "our_error", "is_over"),
+    [(0, ErrorCode.INVALID_REQUEST, True), (0, ErrorCode.OFFSET_OUT_OF_RANGE, False), (-1, ErrorCode.INVALID_REQUEST, False)],
+)
+def test_a_different_fetch_error_ends_the_comparison_only_in_a_session(session_epoch, our_error, is_over) -> None:
+    def response(error):
+        return {"responses": [{"partitions": [{"error_code": error}]}]}
+
+    step = Step(0, "Fetch", 12, {"session_epoch": session_epoch})
+    assert have_diverged(step, response(ErrorCode.OFFSET_OUT_OF_RANGE), response(our_error)) == is_over
