@@ -213,23 +213,75 @@ def test_mail_without_an_id_is_recognized_although_its_subject_was_garbled(board
     assert set(board.tree()) == ({"other"} if is_deleted else {"čaj", "other"})
 
 
-def test_mail_without_an_id_does_not_replace_another_senders_mail_of_the_same_time(board):
+@pytest.mark.parametrize("subject", ["Schůzka", "Hike"])
+def test_mail_without_an_id_does_not_replace_another_senders_mail_of_the_same_time(board, subject):
     board.run_as_first_version(mail(1, "Hike", "by Ann", sender="Ann <ann@example.org>", has_id=False))
-    board.run(mail(1, "Schůzka", "by Bob", sender="Bob <bob@example.org>", has_id=False))
+    board.run(mail(1, subject, "by Bob", sender="Bob <bob@example.org>", has_id=False))
     assert board.tree() == {"by Ann": {}, "by Bob": {}}
+    assert "may be a duplicate" in board.report
 
 
-@pytest.mark.parametrize("is_erased", [False, True])
-def test_staffs_decision_about_an_author_outlasts_the_repair_of_the_name(board, is_erased):
+# Pairs of an earlier release's reading of a sender, and today's.
+SAME_SENDERS = [
+    ("Jiøí <j@example.org>", "Jiří <j@example.org>"),
+    ("Jiøí", "Jiří"),
+    ("Amici della", "Amici della via Appia <amici@example.org>"),
+    ("Jo Kay <walk@example.org>", "Jo Kay <jo@example.org>"),
+]
+
+
+@pytest.mark.parametrize(("before", "after"), SAME_SENDERS)
+def test_mail_without_an_id_keeps_its_place_and_member_if_its_sender_is_read_differently(board, before, after):
     staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
-    board.run_as_first_version(mail(1, "Hike", "text 1", sender="Jiøí <j@example.org>"))
+    board.run_as_first_version(mail(1, "Hike", "èaj", sender=before, has_id=False))
+    giving.give(Author.objects.get(), staff, by=staff)
+    board.change("èaj", writer_id=staff.id)
+    board.run(mail(1, "Hike", "čaj", sender=after, has_id=False))
+    assert board.tree() == {"čaj": {}}
+    assert board.text("čaj").writer_id == staff.id
+
+
+def test_a_repair_gives_a_member_no_other_persons_texts(board):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    board.run_as_first_version(mail(1, "Hike", "text", sender="Walk <walk@example.org>"))
+    giving.give(Author.objects.get(), staff, by=staff)
+    board.change("text", writer_id=staff.id)
+    board.run(mail(1, "Hike", "text", sender="Bob <bob@example.org>"))
+    bob = Author.objects.get(name="Bob")
+    assert (bob.member_id, board.text("text").writer_id) == (None, bob.pk)
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+@pytest.mark.parametrize("own_sender", ["Olga <olga@example.org>", "Olga <j@example.org>"])
+def test_texts_that_staff_took_back_leave_the_member_although_the_name_is_repaired(board, own_sender, has_id):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    own_mail = mail(2, "Dues", "own", sender=own_sender)
+    board.run_as_first_version(mail(1, "Hike", "èaj", sender="Jiøí <j@example.org>", has_id=has_id) + own_mail)
+    for author in Author.objects.all():
+        giving.give(author, staff, by=staff)
+    for content in ("èaj", "own"):
+        board.change(content, writer_id=staff.id)
+    Author.objects.update(due_at=None)
+    giving.take_back(Author.objects.get(name="Jiøí"), staff, by=staff)
+
+    board.run(mail(1, "Hike", "čaj", sender="Jiří <j@example.org>", has_id=has_id) + own_mail)
+
+    repaired = Author.objects.get(name="Jiří", member_id=None)
+    assert {text.content: text.writer_id for text in board.texts.values()} == {"čaj": repaired.pk, "own": staff.id}
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_staffs_decision_about_an_author_outlasts_the_repair_of_the_name(board, is_erased, has_id):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    board.run_as_first_version(mail(1, "Hike", "text 1 èaj", sender="Jiøí <j@example.org>", has_id=has_id))
     if is_erased:
         erasing.author_erase(Author.objects.get(), by=staff, reason="asked for it")
         board.texts.clear()
     else:
         giving.give(Author.objects.get(), staff, by=staff)
         board.change("text 1", writer_id=staff.id)
-    board.run("".join(mail(day, "Hike", f"text {day}", sender="Jiří <j@example.org>") for day in (1, 2)))
+    board.run("".join(mail(day, "Hike", f"text {day} čaj", sender="Jiří <j@example.org>", has_id=has_id) for day in (1, 2)))
     if is_erased:
         assert board.tree() == {}
     else:

@@ -40,6 +40,17 @@ class Identity:
     def key(self) -> str:
         return digest(self.address_key, self.name)
 
+    @property
+    def has_address(self) -> bool:
+        return self.address_key not in (digest(("name", self.name)), digest(("name", "")))
+
+    def may_be(self, author: Author) -> bool:
+        """Return whether the author may be this sender as an earlier release read them, with a wrong name or address."""
+        other = Identity.of_author(author)
+        if not (self.has_address and other.has_address):
+            return True  # A different name alone proves nothing, because it may have been garbled.
+        return self.address_key == other.address_key or names.agree(self.name, other.name)
+
 
 def author_for(*, name: str, address: str, time: datetime, address_key: str = "") -> Author | None:
     """Get or create the author of a message that was sent at `time`. Return None if staff have erased this author."""

@@ -64,15 +64,18 @@ def inherit(author: Author, writer_id: int, *, is_mail: bool) -> None:
     """Keep a member's text theirs when a repair reads its author differently, as with a name that was garbled.
 
     That does not hold for the claims of release 1.0.0, which ignored names, or for those of an export under another name, whose
-    address may have been unconfirmed.
+    address may have been unconfirmed. Nor does it hold if the author is clearly another person, or may have been taken back.
     """
     if author.member_id is not None or author.was_taken_back:
         return
     member = User.objects.filter(id=writer_id).first()
     if member is None or not (is_mail or names.agree(member.name, author.name)):
         return
+    sender = authors.Identity.of_author(author)
+    if any(map(sender.may_be, Author.objects.filter(was_taken_back=True))):
+        return
     claimed = Author.objects.filter(member_id=member.id)
-    if claimed.exists() and not claimed.filter(_IS_OF_FIRST_RELEASE).exists():
+    if any(map(sender.may_be, claimed)) and not claimed.filter(_IS_OF_FIRST_RELEASE).exists():
         with unit_of_work():
             assign(author, member)
         author.refresh_from_db()

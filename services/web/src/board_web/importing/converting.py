@@ -103,8 +103,8 @@ class Converter:
         entry = self.spool.entry(spooled.key)
         if entry is not None:
             self._repairs.reopen_if_taken_back(entry, message)
-            if message.is_mail and self._repairs.is_deleted(entry) and not self._is_dry_run:
-                authors.extend_erasure(name=message.name, address=message.address)
+        if message.is_mail and not self._is_dry_run:
+            self._extend_erasure(message, entry)
         if entry is not None and self._repairs.is_finished(entry):
             self.spool.add(spooled, needs_placing=False)
             self.report.totals.skipped += 1
@@ -114,6 +114,15 @@ class Converter:
             self.spool.add(spooled, needs_placing=True)
             self.waiting += 1
             self._placements = None  # Any earlier plan lacks this message.
+
+    def _extend_erasure(self, message: Message, entry: Entry | None) -> None:
+        """Keep a deleted mail's sender erased. A mail without an id may have a new key, so its entry is sought by its time."""
+        if entry is not None:
+            was_deleted = self._repairs.is_deleted(entry)
+        else:
+            was_deleted = not message.id and any(map(self._repairs.is_deleted, self.spool.unmatched_entries(message.time)))
+        if was_deleted:
+            authors.extend_erasure(name=message.name, address=message.address)
 
     def _identify(self, place: str, message: Message) -> Spooled:
         """A message is known by its id and time. If another one has the same, their words tell them apart."""

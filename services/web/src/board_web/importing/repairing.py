@@ -81,6 +81,16 @@ class Repairs:
         is_writer = Q(pk=text.writer_id) | Q(member_id=text.writer_id)
         return authors.sharing(sender.address_key).filter(is_writer).exists()
 
+    def is_by_another_sender(self, entry: Entry, message: Message) -> bool:
+        """Return whether the entry's text is clearly not from the message's sender."""
+        text = self._spool.stored(entry.text_id)
+        if text is None or text.is_deleted:
+            return False
+        writers = Author.objects.filter(Q(pk=text.writer_id) | Q(member_id=text.writer_id))
+        taken_back = Author.objects.filter(was_taken_back=True)  # Their texts are still with a member.
+        sender = authors.Identity.of_sender(message.name, message.address)
+        return writers.exists() and not any(map(sender.may_be, writers | taken_back))
+
     def is_on_board(self, entry: Entry) -> bool:
         post = self._spool.stored(entry.article_id)
         return post is not None and post.board_id == self._board_id

@@ -59,15 +59,27 @@ class Threader:
         if message.id:
             matches = [entry for entry in outdated if entry.reference == spooled.reference]
         else:
-            topics = self._possible_topics(message)
-            matches = [entry for entry in outdated if entry.topic in topics]
-            if not matches and (not message.subject.isascii() or spooled.file_count):  # Only such subjects were ever garbled.
-                matches = [entry for entry in outdated if self._repairs.may_be_by_sender(entry, message)]
-                if matches:
-                    self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
+            matches = self._matches_without_id(spooled, outdated)
         if matches:
             matches[0].key = spooled.key
             self._spool.save_entry(matches[0])
+
+    def _matches_without_id(self, spooled: Spooled, same_time: list[Entry]) -> list[Entry]:
+        """Return the entries that may be this mail's, judged by subject and sender. A doubtful decision is reported."""
+        message = spooled.message
+        topics = self._possible_topics(message)
+        same_subject = [entry for entry in same_time if entry.topic in topics]
+        matches = [entry for entry in same_subject if not self._repairs.is_by_another_sender(entry, message)]
+        if matches:
+            return matches
+        may_have_been_garbled = not message.subject.isascii() or spooled.file_count > 0
+        candidates = same_time if may_have_been_garbled else same_subject
+        matches = [entry for entry in candidates if self._repairs.may_be_by_sender(entry, message)]
+        if matches:
+            self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
+        elif any(map(self._repairs.is_on_board, candidates)):
+            self._report.note(spooled, "it has no Message-ID, and may be a duplicate of another sender's mail of the same time")
+        return matches
 
     def _possible_topics(self, message: Message) -> set[str]:
         """Return the topics that an earlier import may have stored for a message. Release 1.0.0 knew fewer prefixes."""
