@@ -223,7 +223,7 @@ KNOWN = (
         "It fails with an exception.",
         kinds=("Fetch error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),
         when=lambda difference: (
-            str(ZERO_UUID) in find({"topics": difference.step.values["topics"]}, "topic_id")
+            str(ZERO_UUID) in find(difference.ours, "topic_id")  # An earlier request of the session may have named it.
             and ErrorCode.UNKNOWN_TOPIC_ID in errors(difference.ours)
         ),
         reason="Both refuse the request, and bad input gets a clear error here.",
