@@ -241,6 +241,34 @@ def test_mail_without_an_id_keeps_its_place_and_member_if_its_sender_is_read_dif
     assert board.text("čaj").writer_id == staff.id
 
 
+def test_mail_without_an_id_is_recognized_under_the_one_author_that_release_1_0_had_for_a_list(board):
+    board.run_as_first_version(mail(1, "Hike", "by Bob", sender="Ann <walk@example.org>", has_id=False))
+    Author.objects.update(key=digest("walk@example.org"), address_key="")
+    board.run(mail(1, "Hike", "by Bob", sender="Bob <bob@example.org>", has_id=False))
+    assert board.text("by Bob").writer_id == Author.objects.get(name="Bob").pk
+
+
+def test_a_member_keeps_a_repaired_name_although_staff_took_back_another_author(board):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    board.run_as_first_version(mail(1, "Hike", "own", sender="Jiøí <j@example.org>") + mail(2, "Dues", "other", sender="Sam"))
+    giving.give(Author.objects.get(name="Jiøí"), staff, by=staff)
+    board.change("own", writer_id=staff.id)
+    Author.objects.filter(name="Sam").update(was_taken_back=True)
+    board.run(mail(1, "Hike", "own", sender="Jiří <j@example.org>"))
+    assert board.text("own").writer_id == staff.id
+
+
+def test_a_deleted_mail_without_an_id_does_not_extend_an_erasure_to_a_shared_address(board):
+    staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
+    garbled = mail(1, "Hike", "èaj", sender="Jiøí <home@example.org>", has_id=False)
+    board.run_as_first_version(garbled + mail(2, "Dues", "by Ann", sender="Ann <home@example.org>"))
+    erasing.author_erase(Author.objects.get(name="Ann"), by=staff, reason="asked for it")
+    board.texts.clear()
+    sender = "Jiří <home@example.org>"
+    board.run(mail(1, "Hike", "čaj", sender=sender, has_id=False) + mail(3, "Maps", "new", sender=sender))
+    assert board.tree() == {"new": {}}
+
+
 def test_a_repair_gives_a_member_no_other_persons_texts(board):
     staff = User.objects.create(id=1, name="olga", folded_name="olga", is_staff=True, created_at=now())
     board.run_as_first_version(mail(1, "Hike", "text", sender="Walk <walk@example.org>"))

@@ -47,6 +47,8 @@ class Identity:
     def may_be(self, author: Author) -> bool:
         """Return whether the author may be this sender as an earlier release read them, with a wrong name or address."""
         other = Identity.of_author(author)
+        if other.address_key == author.key:
+            return True  # Release 1.0.0 made one author of all who wrote through a list's address.
         if not (self.has_address and other.has_address):
             return True  # A different name alone proves nothing, because it may have been garbled.
         return self.address_key == other.address_key or names.agree(self.name, other.name)
@@ -103,6 +105,11 @@ def address_keys() -> set[str]:
 def sharing(address_key: str) -> QuerySet[Author]:
     """Return all authors of one address."""
     return Author.objects.filter(Q(address_key=address_key) | Q(key=address_key))
+
+
+def is_any_taken_back(address_key: str) -> bool:
+    """Return whether staff have taken the texts of one of an address's names back from a member."""
+    return sharing(address_key).filter(was_taken_back=True).exists()
 
 
 def _has_doubtful_claim(author: Author) -> bool:

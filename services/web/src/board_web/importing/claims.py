@@ -72,7 +72,7 @@ def inherit(author: Author, writer_id: int, *, is_mail: bool) -> None:
     if member is None or not (is_mail or names.agree(member.name, author.name)):
         return
     sender = authors.Identity.of_author(author)
-    if any(map(sender.may_be, Author.objects.filter(was_taken_back=True))):
+    if authors.is_any_taken_back(sender.address_key):
         return
     claimed = Author.objects.filter(member_id=member.id)
     if any(map(sender.may_be, claimed)) and not claimed.filter(_IS_OF_FIRST_RELEASE).exists():

@@ -118,10 +118,14 @@ class Converter:
     def _extend_erasure(self, message: Message, entry: Entry | None) -> None:
         """Keep a deleted mail's sender erased. A mail without an id may have a new key, so its entry is sought by its time."""
         if entry is not None:
-            was_deleted = self._repairs.is_deleted(entry)
+            may_be_erased = self._repairs.is_deleted(entry)
+        elif not message.id and any(map(self._repairs.is_deleted, self.spool.unmatched_entries(message.time))):
+            # If the address has an author left, the erased one may be somebody else.
+            sender = authors.Identity.of_sender(message.name, message.address)
+            may_be_erased = not authors.sharing(sender.address_key).exists()
         else:
-            was_deleted = not message.id and any(map(self._repairs.is_deleted, self.spool.unmatched_entries(message.time)))
-        if was_deleted:
+            may_be_erased = False
+        if may_be_erased:
             authors.extend_erasure(name=message.name, address=message.address)
 
     def _identify(self, place: str, message: Message) -> Spooled:

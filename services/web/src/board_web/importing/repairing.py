@@ -86,10 +86,11 @@ class Repairs:
         text = self._spool.stored(entry.text_id)
         if text is None or text.is_deleted:
             return False
-        writers = Author.objects.filter(Q(pk=text.writer_id) | Q(member_id=text.writer_id))
-        taken_back = Author.objects.filter(was_taken_back=True)  # Their texts are still with a member.
         sender = authors.Identity.of_sender(message.name, message.address)
-        return writers.exists() and not any(map(sender.may_be, writers | taken_back))
+        writers = Author.objects.filter(Q(pk=text.writer_id) | Q(member_id=text.writer_id))
+        if not writers or any(map(sender.may_be, writers)):
+            return False
+        return not authors.is_any_taken_back(sender.address_key)  # Such texts are still with the wrong member.
 
     def is_on_board(self, entry: Entry) -> bool:
         post = self._spool.stored(entry.article_id)

@@ -57,29 +57,30 @@ class Threader:
         message = spooled.message
         outdated = [entry for entry in self._spool.unmatched_entries(message.time) if entry.importer_version < IMPORTER_VERSION]
         if message.id:
-            matches = [entry for entry in outdated if entry.reference == spooled.reference]
+            earlier = next((entry for entry in outdated if entry.reference == spooled.reference), None)
         else:
-            matches = self._matches_without_id(spooled, outdated)
-        if matches:
-            matches[0].key = spooled.key
-            self._spool.save_entry(matches[0])
+            earlier = self._match_without_id(spooled, outdated)
+        if earlier is not None:
+            earlier.key = spooled.key
+            self._spool.save_entry(earlier)
 
-    def _matches_without_id(self, spooled: Spooled, same_time: list[Entry]) -> list[Entry]:
-        """Return the entries that may be this mail's, judged by subject and sender. A doubtful decision is reported."""
+    def _match_without_id(self, spooled: Spooled, same_time: list[Entry]) -> Entry | None:
+        """Return the first entry that may be this mail's, judged by subject and sender. A doubtful decision is reported."""
         message = spooled.message
         topics = self._possible_topics(message)
         same_subject = [entry for entry in same_time if entry.topic in topics]
-        matches = [entry for entry in same_subject if not self._repairs.is_by_another_sender(entry, message)]
-        if matches:
-            return matches
+        for entry in same_subject:
+            if not self._repairs.is_by_another_sender(entry, message):
+                return entry
         may_have_been_garbled = not message.subject.isascii() or spooled.file_count > 0
         candidates = same_time if may_have_been_garbled else same_subject
-        matches = [entry for entry in candidates if self._repairs.may_be_by_sender(entry, message)]
-        if matches:
-            self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
-        elif any(map(self._repairs.is_on_board, candidates)):
+        for entry in candidates:
+            if self._repairs.may_be_by_sender(entry, message):
+                self._report.note(spooled, "it has no Message-ID, and is taken for the mail that was imported with its time")
+                return entry
+        if any(map(self._repairs.is_on_board, candidates)):
             self._report.note(spooled, "it has no Message-ID, and may be a duplicate of another sender's mail of the same time")
-        return matches
+        return None
 
     def _possible_topics(self, message: Message) -> set[str]:
         """Return the topics that an earlier import may have stored for a message. Release 1.0.0 knew fewer prefixes."""
