@@ -40,7 +40,7 @@ RELEASES = (
     "v0.20.0",
     "ac382efe",
     "f20dd711",
-    "v1.2.0",
+    "ca077edd",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
