@@ -6,6 +6,7 @@
 
 import pytest
 from board_events import article, catalog, comment, fields
+from board_events._optional import optional_fields
 
 TEXTS = {
     **dict.fromkeys((article.CREATED, article.UPDATED), fields.PostTexts),
@@ -21,7 +22,7 @@ def test_the_schema_has_every_text(event_type: str) -> None:
     texts = {name for name, field in schema["properties"].items() if field.get("type") == "string" and "pattern" not in field}
     texts -= {"poll_text", *fields.POST_ATTRIBUTES}  # The former is derived from the field `poll`.
     assert texts == set(declared.__annotations__), f"declare the texts of {event_type} in fields.py, so that they are erased too"
-    assert texts - set(schema["required"]) == declared.__optional_keys__, "declare a new text as NotRequired in fields.py"
+    assert texts - set(schema["required"]) == set(optional_fields(declared)), "declare a new text as NotRequired in fields.py"
 
 
 def test_an_optional_text_of_a_post_is_a_heading() -> None:

@@ -12,6 +12,7 @@ of a service that is not upgraded yet, lack them. A missing one means the same a
 from collections.abc import Mapping
 from typing import Annotated, Any, TypedDict, cast
 
+from board_events._optional import optional_fields
 from board_events.values import Rules
 
 Poll = dict[str, Any]  # Has `question`, `options`, `multiple`, `names_shown` and `closes_at`, and no votes.
@@ -87,8 +88,8 @@ POST_ATTRIBUTES = tuple(PostAttributes.__annotations__)
 COMMENT_TEXTS = tuple(CommentTexts.__annotations__)
 # The `NotRequired` texts, if any. Each read model adds the length of these tuples to its format version (`SHAPE`), so a new text
 # makes it rebuild from Kafka. That version only grows, because a field is never removed.
-OPTIONAL_POST_TEXTS = tuple(name for name in POST_TEXTS if name in PostTexts.__optional_keys__)
-OPTIONAL_COMMENT_TEXTS = tuple(name for name in COMMENT_TEXTS if name in CommentTexts.__optional_keys__)
+OPTIONAL_POST_TEXTS = optional_fields(PostTexts)
+OPTIONAL_COMMENT_TEXTS = optional_fields(CommentTexts)
 
 
 def post_texts(values: Mapping[str, Any]) -> PostTexts:

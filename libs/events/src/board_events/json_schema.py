@@ -7,6 +7,7 @@ from dataclasses import asdict
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NotRequired, Required, Union, get_args, get_origin, get_type_hints, is_typeddict
 
+from board_events._optional import optional_fields
 from board_events.values import Rules
 
 Schema = dict[str, Any]
@@ -25,9 +26,10 @@ def of_data(data_type: type, title: str) -> Schema:
 
 def _of_object(data_type: Any) -> Schema:
     hints = get_type_hints(data_type, include_extras=True)
+    optional = optional_fields(data_type)
     return {
         "type": "object",
-        "required": [name for name in hints if name in data_type.__required_keys__],
+        "required": [name for name in hints if name not in optional],
         "properties": {name: _of_value(hint, f"{data_type.__name__}.{name}") for name, hint in hints.items()},
     }
 
