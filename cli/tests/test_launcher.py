@@ -47,7 +47,7 @@ case "$1 ${{2:-}}" in
         for directory; do :; done
         case "$*" in *--clear*) rm -rf "$directory"; mkdir -p "$directory" ;; esac
         mkdir -p "$directory/bin"
-        : >"$directory/pyvenv.cfg"
+        printf 'command = python %s\\n' "$*" >"$directory/pyvenv.cfg"
         cp "$0" "$directory/bin/python" ;;
     *remind.py*) shift 2; exec "$@" 2>&1 ;;
     "-m compileall") echo "$*" >>"$CALLS.bytecode" ;;
@@ -201,6 +201,39 @@ def test_environment_whose_python_is_gone_is_recreated(checkout: Checkout) -> No
     python.symlink_to("/usr/bin/python3.1")
     assert checkout.run("status")[0] == 0
     assert checkout.calls() == ["venv --clear", "pip", "pip"]
+
+
+def contents_of(directory: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", ["copy", "hard links", "linked environment", "made by another tool"])
+def test_a_copied_checkout_gets_a_new_environment_and_leaves_the_original_alone(checkout: Checkout, kind: str) -> None:
+    checkout.run("status", FAKE_ALL="1")
+    checkout.calls()
+    if kind == "linked environment":
+        checkout.venv.symlink_to(checkout.venv.rename(checkout.root.with_name("another disk")))
+    elif kind == "made by another tool":
+        (checkout.venv / "pyvenv.cfg").write_text("")
+    original = contents_of(checkout.venv)
+    copy_file = os.link if kind == "hard links" else shutil.copy2
+    checkout.root = shutil.copytree(checkout.root, checkout.root.with_name("a copy"), symlinks=True, copy_function=copy_file)
+    for _ in range(2):
+        assert checkout.run("status", FAKE_ALL="1")[0] == 0
+    assert checkout.calls() == ["venv" if kind == "linked environment" else "venv --clear", "pip", "pip"]
+    assert contents_of(checkout.venv) == original
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_inside", [True, False])
+def test_a_moved_checkout_keeps_only_an_environment_that_has_stayed(checkout: Checkout, tmp_path: Path, is_inside: bool) -> None:
+    variables = {"FAKE_ALL": "1", "BOARD_VENV": "" if is_inside else str(tmp_path / "outside")}
+    checkout.run("status", **variables)
+    checkout.calls()
+    checkout.root = checkout.root.rename(tmp_path / "moved")
+    assert checkout.run("status", **variables)[0] == 0
+    assert checkout.calls() == (["venv --clear", "pip", "pip"] if is_inside else ["pip", "pip"])
 
 
 def test_file_system_without_locks_gives_a_warning(checkout: Checkout) -> None:
