@@ -118,6 +118,8 @@ def uv_environment(settings: dict[str, str]) -> dict[str, str]:
     environment = {name: value for name, value in os.environ.items() if not name.startswith("UV_") or name == "UV_CACHE_DIR"}
     if certificates := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
         environment["SSL_CERT_FILE"] = certificates
+    if "proxy" in settings:  # pip uses this proxy for every host, and applies no_proxy only to the proxies of the environment.
+        environment = {name: value for name, value in environment.items() if name.lower() != "no_proxy"}
     if "cache-dir" in settings:
         environment.setdefault("UV_CACHE_DIR", os.path.expanduser(Path(settings["cache-dir"], "uv")))
     for name, value in settings.items():

@@ -38,6 +38,13 @@ def test_uv_gets_pips_settings_and_not_its_own(monkeypatch: pytest.MonkeyPatch) 
     assert install.uv_environment({"cache-dir": "/kept"})["UV_CACHE_DIR"] == "/kept/uv"
 
 
+@pytest.mark.parametrize("name", ["no_proxy", "NO_PROXY"])
+def test_no_proxy_does_not_override_pips_proxy(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setenv(name, "127.0.0.1")
+    assert name not in install.uv_environment({"proxy": "http://127.0.0.2"})
+    assert install.uv_environment({})[name] == "127.0.0.1"
+
+
 @pytest.mark.parametrize(
     ("failing", "settings", "expected", "reason"),
     [
