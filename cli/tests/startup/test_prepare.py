@@ -122,6 +122,35 @@ def test_topic_creation_times_out_without_a_broker_and_can_be_cancelled(monkeypa
         prepare.create_topics("127.0.0.1:1", stop)
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("api", "error", "topic"),
+    [
+        ("DescribeConfigs", "UNKNOWN_TOPIC_OR_PARTITION", None),
+        ("CreateTopics", "REQUEST_TIMED_OUT", None),
+        ("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", "popular-jobs"),
+    ],
+)
+def test_topic_creation_waits_longer_for_a_slow_cluster(
+    monkeypatch: pytest.MonkeyPatch, api: str, error: str, topic: str | None
+) -> None:
+    monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.3)
+    with BrokerThread() as broker, broker.faults() as faults:
+        fault = faults.fail(api, error, topic=topic, times=5)
+        prepare.create_topics(broker.bootstrap_servers, go_on)
+        assert fault.hits == 5
+
+
+@pytest.mark.full
+def test_topic_creation_names_a_topic_that_never_appears(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0)
+    monkeypatch.setattr(prepare, "_SLOW_CLUSTER_TIMEOUT_SECONDS", 0)
+    with BrokerThread() as broker, broker.faults() as faults:
+        faults.fail("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", topic="popular-jobs", times=None)
+        with pytest.raises(CliError, match=r"accepted .*, but does not list it"):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
 def test_leader_election_on_hanging_brokers_times_out_and_can_be_cancelled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

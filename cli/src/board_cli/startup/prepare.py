@@ -21,7 +21,7 @@ from board_cli.services import SERVICES, TOPICS, dead_letter_topics
 from board_cli.startup import partition_recovery, partitions
 from board_cli.startup.preconditions import CLUSTER_FILE
 from board_cli.startup.steps import POLL_SECONDS, REQUEST_TIMEOUT_SECONDS, Check
-from board_cli.waiting import attempts, wait_until
+from board_cli.waiting import StallTimeout, wait_until
 
 PARTITIONS = partitions.DEFAULT
 REPLICAS = 3
@@ -30,9 +30,16 @@ RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retenti
 # Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
 CREATE_TIMEOUT_SECONDS = 15
+# A cluster that responds gets longer. Overloaded brokers learn of a topic long after their controller has created it.
+_SLOW_CLUSTER_TIMEOUT_SECONDS = 120
+_RETRY_SECONDS = 0.2
 
 T = TypeVar("T")
 _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
+_NOT_READY = (
+    *(KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.NOT_LEADER_FOR_PARTITION),
+    *(KafkaError.REQUEST_TIMED_OUT, KafkaError._TIMED_OUT),
+)
 
 
 def create_topics(
@@ -50,7 +57,9 @@ def create_topics(
     first, because Kafka checks the right to create a topic even if it exists.
     """
     admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
-    for _ in attempts(CREATE_TIMEOUT_SECONDS, POLL_SECONDS):
+    brokers = 0
+    timeout = StallTimeout(CREATE_TIMEOUT_SECONDS, _SLOW_CLUSTER_TIMEOUT_SECONDS)
+    for _ in timeout.attempts(_RETRY_SECONDS, check):
         try:
             brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
             delay_seconds = 0 if is_stopped else partitions.NOTICE_SECONDS
@@ -60,11 +69,17 @@ def create_topics(
             if missing := [topic for topic in topics if topic.topic not in descriptions]:
                 _create(admin, missing, check)
                 descriptions = _describe(admin, [topic.topic for topic in topics], check)
+            if unknown := [topic.topic for topic in topics if topic.topic not in descriptions]:
+                why = f"it has accepted {unknown[0]}, but does not list it yet. It may be overloaded; try again"
+                timeout.restart()
+                continue
             history = [partitions.HISTORY_TOPIC] if count > PARTITIONS else []
             _check_retention(admin, bootstrap_servers, [*TOPICS, *history], check, warn)
             break
         except KafkaException as error:
             why = error.args[0].str()
+            if brokers and error.args[0].code() in _NOT_READY:
+                timeout.restart()
     else:
         raise CliError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}")
     events = [descriptions[name] for name in TOPICS if name in descriptions]
