@@ -155,6 +155,13 @@ def test_a_services_tests_leave_the_running_board_alone(board, tmp_path):
     assert re.search(r"\b[2-9] passed", board.must("run", "popular", "pytest", *map(str, arguments)))
 
 
+def test_a_server_gets_its_own_variables_and_not_another_projects(board):
+    variables = {"GUNICORN_CMD_ARGS": "--threads 7", "WEB_CONCURRENCY": "3", "DJANGO_SETTINGS_MODULE": "another.settings"}
+    command = board.command("run", "article", "gunicorn", "--print-config", "article.wsgi")
+    printed = subprocess.check_output(command, env=board.environment | variables, text=True)
+    assert re.findall(r"^(threads|workers) += (\d+)", printed, re.MULTILINE) == [("threads", "7"), ("workers", "3")]
+
+
 def test_a_missing_program_is_named(board):
     done = board.run("run", "article", "no-such-server")
     assert (done.returncode, "there is no program no-such-server" in done.stderr) == (1, True)
