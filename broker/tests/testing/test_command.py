@@ -21,8 +21,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import Consumer, KafkaError, Producer
+from confluent_kafka.admin import AdminClient
 from interrupting import OWN_CONSOLE, WINDOWS, interrupt, is_running
+from tinykraft.testing import ports
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -150,6 +152,29 @@ def test_faults_and_requests_outlast_a_restart(call: Command) -> None:
     ]
     call("DELETE /requests")
     assert call("GET /requests?api=Produce")["count"] == 0
+
+
+def test_a_fixed_port_and_a_clean_state(tmp_path: Path) -> None:
+    (port,) = ports.free_ports(1)
+    ports._release(port)  # The command reserves it itself.
+    with started(tmp_path, f"--port={port}", "--topic=orders", "--topic=__own") as call:
+        settings = {"bootstrap.servers": f"127.0.0.1:{port}", "log_level": 0}
+        assert call.line["bootstrap_servers"] == settings["bootstrap.servers"]
+        assert produce(call.line) is None
+        for protocol in ("classic", "consumer"):
+            static_member = {"group.id": protocol, "group.protocol": protocol, "group.instance.id": "first"}
+            with closing(Consumer(settings | static_member | {"auto.offset.reset": "earliest"})) as consumer:
+                consumer.subscribe(["orders"])
+                assert consumer.poll(TIMEOUT_S).value() == b"tea"
+        call("POST /nodes/1/pause")
+        assert all("POST /reset" in call(route, 409)["error"] for route in ("DELETE /groups", "DELETE /topics"))
+        call("POST /reset")
+        assert call("DELETE /groups") == {"deleted": ["classic", "consumer"]}
+        assert call("DELETE /topics") == {"deleted": ["__own", "orders"]}
+        admin = AdminClient(settings)
+        assert list(admin.list_topics(timeout=TIMEOUT_S).topics) == ["__consumer_offsets"]
+        assert admin.list_consumer_groups().result(TIMEOUT_S).valid == []
+        assert call("DELETE /groups") == call("DELETE /topics") == {"deleted": []}
 
 
 def test_clearing_faults_releases_delayed_responses_and_waiting_calls(call: Command) -> None:

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
 
@@ -31,7 +32,7 @@ from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.testing.access import Access
 from tinykraft.testing.directories import TemporaryDirectory
 from tinykraft.testing.faults.control import Faults
-from tinykraft.testing.ports import free_ports
+from tinykraft.testing.ports import claim_all, free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
 from tinykraft.testing.security import Security
@@ -40,6 +41,7 @@ from tinykraft.testing.waiting import wait_until
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
+_PORT_MAX = 65535
 BROKER, CONTROLLER, COMBINED = "broker", "controller", "broker,controller"
 
 
@@ -48,6 +50,17 @@ class _Brokers(dict[int, BrokerProcess]):
 
     def __missing__(self, node_id: object) -> BrokerProcess:
         raise KeyError(f"no broker has the node id {node_id!r}; the brokers are {', '.join(map(str, self))}")
+
+
+def _claim_fixed_ports(ports: range) -> ExitStack:
+    """Reserve the brokers' ports until the result is closed. Raises ValueError or OSError if they cannot be had."""
+    if not all(1 <= port <= _PORT_MAX for port in ports):
+        raise ValueError(f"the port must be from 1 to {_PORT_MAX + 1 - len(ports)}, or 0 for a free one; not {ports[0]}")
+    try:
+        return claim_all(ports)
+    except OSError as error:
+        wanted = f"port {ports[0]}" if len(ports) == 1 else f"all the ports {ports[0]} to {ports[-1]}"
+        raise OSError(f"cannot use {wanted} ({error.strerror}); stop what listens there, or choose another port") from error
 
 
 class Cluster(Access):
@@ -61,7 +74,8 @@ class Cluster(Access):
 
     `overrides` are settings for every broker. By default, topics get up to three replicas and min.insync.replicas is 2 (1 for a
     single broker). `directory` is kept afterwards; without it, a temporary one is used and removed. `partitionable` enables
-    `partition`, `cut` and `heal`, and `security` secures all listeners.
+    `partition`, `cut` and `heal`, and `security` secures all listeners. With `port`, the brokers listen on that port and the
+    following ones; controllers and added nodes always take free ports.
 
     `controllers` is the number of controller-only nodes, whose ids follow those of the brokers; with 0, each broker is also a
     controller. `racks` has the rack of each broker. With `dynamic_quorum` (KIP-853), controllers can be added and removed.
@@ -79,6 +93,7 @@ class Cluster(Access):
         controllers: int = 0,
         dynamic_quorum: bool = False,
         racks: Sequence[str] | None = None,
+        port: int = 0,
     ) -> None:
         if brokers < 1 or controllers < 0:
             raise ValueError(f"a cluster takes 1 or more brokers and 0 or more controllers; not {brokers} and {controllers}")
@@ -86,7 +101,11 @@ class Cluster(Access):
             raise ValueError(f"racks takes a list with one name for each of the {brokers} brokers; not {racks!r}")
         if partitionable and dynamic_quorum:
             raise ValueError("a dynamic quorum is not partitionable: each voter has one address for all other nodes")
+        if overrides and "listeners" in overrides and "advertised.listeners" not in overrides:
+            raise ValueError("a cluster chooses the listeners of each node; for fixed ports, use Cluster(port=...)")
         show_ignored(overrides or ())  # warn of settings that this broker ignores
+        fixed_ports = range(port, port + brokers) if port else range(0)
+        self._claimed_ports = _claim_fixed_ports(fixed_ports)
         self._temporary: TemporaryDirectory | None = None
         if directory is None:
             self._temporary = TemporaryDirectory(prefix="broker-cluster-")
@@ -101,7 +120,7 @@ class Cluster(Access):
         self._cuts: set[tuple[int, int]] = set()  # the blocked connections, as (source, target) node ids
         self._last_id = 0
         self._joining: set[int] = set()  # the nodes that `add_node` is still adding
-        self._client_ports: dict[int, int] = {}
+        self._client_ports = dict(enumerate(fixed_ports, start=1))
         self._controller_ports: dict[int, int] = {}
         self._settings: dict[int, dict[str, str]] = {}
         self.ids: list[int] = []
@@ -143,7 +162,7 @@ class Cluster(Access):
         node_id = self._last_id = self._last_id + 1
         self.ids = [*self.ids, node_id]
         for role, ports in ((BROKER, self._client_ports), (CONTROLLER, self._controller_ports)):
-            if role in roles:
+            if role in roles and node_id not in ports:
                 (ports[node_id],) = free_ports(1)
         return node_id
 
@@ -216,6 +235,7 @@ class Cluster(Access):
         try:
             self._all(lambda node_id: self.brokers[node_id].stop())
         finally:
+            self._claimed_ports.close()
             if self._proxies is not None:
                 self._proxies.stop()
             if self._temporary is not None:

@@ -70,6 +70,7 @@ class BrokerProcess(Access):
         self._process: subprocess.Popen[str] | None = None
         self._paused: subprocess.Popen[str] | None = None
         self._pausing = threading.Lock()
+        self._host = HOST
         self.port = port or free_ports(1)[0]
 
     def __enter__(self) -> "BrokerProcess":
@@ -83,7 +84,7 @@ class BrokerProcess(Access):
     @property
     def bootstrap_servers(self) -> str:
         """The broker's address, as a value for `bootstrap.servers`."""
-        return f"{HOST}:{self.port}"
+        return f"{self._host}:{self.port}"
 
     @property
     def settings(self) -> dict[str, str]:
@@ -127,7 +128,9 @@ class BrokerProcess(Access):
             environment["CLUSTER_ID"] = self._cluster_id
         with self.log_path.open("a", encoding="utf-8") as output:
             self._process = process = children.start_python(command, environment, stdout=subprocess.PIPE, stderr=output)
-        self.port = self._ready_port(process)
+        host, self.port = self._ready_address(process)
+        if "advertised.listeners" not in (self._overrides or {}):  # A test may advertise a name that only its containers know.
+            self._host = host
         try:
             self._grant_first_rights()  # Creates the ACLs that `security` asks for, at the first start only.
         except BaseException:
@@ -135,8 +138,8 @@ class BrokerProcess(Access):
             raise
         return self
 
-    def _ready_port(self, process: subprocess.Popen[str]) -> int:
-        """Wait for the line that says the broker is ready, and return the port in it."""
+    def _ready_address(self, process: subprocess.Popen[str]) -> tuple[str, int]:
+        """Wait for the line that says the broker is ready, and return the host and the port in it."""
         assert process.stdout is not None
         timer = threading.Timer(START_TIMEOUT_S, process.kill)
         timer.start()
@@ -148,7 +151,8 @@ class BrokerProcess(Access):
             children.close_pipes(process)
             raise RuntimeError(f"the broker did not start; the end of its log:\n{self.log_tail()}")
         first_address = line.split()[1].split(",")[0]  # The line begins "ready HOST:PORT[,HOST:PORT...]".
-        return int(first_address.rpartition(":")[2])
+        host, _, port = first_address.rpartition(":")
+        return host, int(port)
 
     def log_tail(self) -> str:
         """Return the last lines of the broker's log output."""

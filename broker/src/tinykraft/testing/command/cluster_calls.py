@@ -1,4 +1,4 @@
-"""The HTTP endpoints ("calls") of `tinykraft test-cluster` for topics, leaders and users, and for the reset between two tests."""
+"""The HTTP endpoints ("calls") of `tinykraft test-cluster` for topics, groups, leaders and users, and for resets."""
 
 import secrets
 import time
@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
 from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Unavailable
-from tinykraft.testing import topics
+from tinykraft.testing import groups, topics
 from tinykraft.testing.clients import ClientSettings
 from tinykraft.testing.cluster import WAIT_TIMEOUT_S, Cluster
 from tinykraft.testing.command.fault_calls import FaultCalls
@@ -59,6 +59,8 @@ class ClusterCalls:
         return {
             "POST /reset": self._reset,
             "POST /topics": self.create_topic,
+            "DELETE /topics": self._delete_all_topics,
+            "DELETE /groups": self._delete_all_groups,
             "DELETE /topics/{name}": self._delete_topic,
             "GET /topics/{name}/partitions/{index}": self._partition,
             "GET /controller": lambda: {"node_id": self._cluster.controller_id()},
@@ -125,6 +127,32 @@ class ClusterCalls:
 
     def _delete_topic(self, name: str) -> None:
         topics.delete_topic(self._cluster.healthiest_servers, name, self._security)
+
+    def _delete_all_topics(self) -> dict[str, object]:
+        """Delete all but Kafka's internal topics, and wait until no broker lists them."""
+        self._require_whole_cluster()
+        doomed = self._topic_names_by_id()
+        for name in doomed.values():
+            self._delete_topic(name)
+        # The ids are compared, because a running client may auto-create a topic of the same name.
+        self._wait(lambda: doomed.keys().isdisjoint(self._topic_names_by_id()), "a broker still lists a deleted topic")
+        return {"deleted": sorted(set(doomed.values()))}
+
+    def _topic_names_by_id(self) -> dict[object, str]:
+        listed = [topic for view in self._views(None) for topic in view.topics]
+        return {topic.topic_id: topic.name for topic in listed if topic.name and not topic.is_internal}
+
+    def _delete_all_groups(self) -> dict[str, object]:
+        self._require_whole_cluster()
+        self.wait_until_in_sync()  # No broker lists a group that has no coordinator yet.
+        with Connections(self._cluster.healthiest_servers, CLIENT_ID, security=self._security) as connections:
+            return {"deleted": groups.delete_all(connections)}
+
+    def _require_whole_cluster(self) -> None:
+        """Raise RuntimeError if a node is out of reach, because a list of all topics or groups could then be incomplete."""
+        node_ids = list(self._cluster.joined_nodes)
+        if self._cluster.is_cut or len(self._responsive(node_ids)) < len(node_ids):
+            raise RuntimeError("a node is down, paused or cut off; call POST /reset first")
 
     def _partition(self, name: str, index: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, object]:
         def find() -> dict[str, object]:  # an empty result makes `_wait` try again

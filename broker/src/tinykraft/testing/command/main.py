@@ -1,4 +1,4 @@
-"""Run test brokers on free ports, and print one line of JSON with bootstrap_servers, client_properties, control_url and token.
+"""Run test brokers, and print one line of JSON with bootstrap_servers, client_properties, control_url and token.
 
 The command ends, and removes its data, when its standard input closes or it gets a signal. The control API kills nodes and
 injects faults. `curl -H "Authorization: Bearer TOKEN" CONTROL_URL` lists its calls; see docs/test-cluster.md.
@@ -37,6 +37,7 @@ def _parser() -> Parser:
     parser = Parser(prog=PROGRAM, description=__doc__, allow_abbrev=False)
     add = parser.add_argument
     add("--brokers", type=at_least(1), default=1, metavar="N", help="the number of brokers (default: 1)")
+    add("--port", type=at_least(0), default=0, help="the first broker's port; the others follow it (default: free ports)")
     add("--topic", type=_topic, action="append", default=[], help=f"a topic to create: {TOPIC_FORM}")
     add("--setting", action="append", default=[], metavar="KEY=VALUE", help="a setting of every node")
     add("--security", type=str.upper, choices=PROTOCOLS, help="secure all listeners, with ACLs and the super user admin")

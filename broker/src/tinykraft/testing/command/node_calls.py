@@ -31,7 +31,8 @@ def check_nodes(count: int, settings: Mapping[str, object]) -> None:
     if count > NODES_MAX:
         raise ValueError(f"a test cluster has at most {NODES_MAX} nodes, not {count}")
     if reserved_names := OWN_SETTINGS.intersection(settings):
-        raise ValueError(f"the command chooses {min(reserved_names)} for each node; leave that setting out")
+        hint = ", and use --port for a fixed port" if "listeners" in reserved_names else ""
+        raise ValueError(f"the command chooses {min(reserved_names)} for each node; leave that setting out{hint}")
 
 
 def show_warnings(nodes: Iterable[BrokerProcess]) -> None:

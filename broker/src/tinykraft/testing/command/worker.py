@@ -57,6 +57,7 @@ def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
         controllers=options.controllers,
         dynamic_quorum=options.dynamic_quorum,
         racks=options.racks,
+        port=options.port,
     )
     faults = FaultCalls(cluster.faults().__enter__())
     cluster.__enter__()  # Neither context is ever exited: the supervisor kills all processes and removes the directory.
