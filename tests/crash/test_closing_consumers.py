@@ -1,13 +1,25 @@
 """Consumers that close during rebalances never freeze their process, lose no record, and keep a static membership."""
 
+import itertools
 import subprocess
 import sys
 import threading
+import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    DeserializingConsumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, NewTopic
 from repeats import soak_after
 from tinykraft.testing import BrokerProcess
@@ -27,12 +39,25 @@ PROTOCOLS = {
     "kip-848": {"group.protocol": "consumer"},
 }
 RECORDS = 600
+RECEIVED = 5
+FETCH_SECONDS = 0.4  # A callback that works this long gives the client time to fetch records.
 
 
 @pytest.fixture(scope="module")
-def servers():
+def broker():
     with BrokerProcess(QUICK_REBALANCES) as broker:
-        yield broker.bootstrap_servers
+        yield broker
+
+
+@pytest.fixture
+def servers(broker):
+    return broker.bootstrap_servers
+
+
+@pytest.fixture
+def faults(broker):
+    with broker.faults() as faults:
+        yield faults
 
 
 @pytest.fixture
@@ -57,6 +82,145 @@ def settings_for(servers, group, protocol):
 
 def members_of(admin, group):
     return admin.describe_consumer_groups([group])[group].result(60).members
+
+
+def commits_of(admin, group):
+    partitions = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(60).topic_partitions
+    return [partition.offset for partition in partitions if partition.offset >= 0]
+
+
+class Case(NamedTuple):
+    protocol: str
+    is_static: bool
+    commits_automatically: bool
+    raises: bool
+
+    def settings(self, servers, group):
+        membership = {"group.instance.id": "first"} if self.is_static else {}
+        return settings_for(servers, group, self.protocol) | membership | {"enable.auto.commit": self.commits_automatically}
+
+    def on_revoke(self, consumer, partitions):
+        if not self.commits_automatically:
+            try:
+                consumer.commit(asynchronous=False)
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError._NO_OFFSET:
+                    raise
+        if self.raises:
+            too_much_metadata = "x" * 5000
+            consumer.commit(offsets=[TopicPartition(partitions[0].topic, 0, 1, too_much_metadata)], asynchronous=False)
+
+    @property
+    def error(self):
+        return KafkaError.OFFSET_METADATA_TOO_LARGE if self.raises else None
+
+
+CASES = [Case(*values) for values in itertools.product(PROTOCOLS, (False, True), (False, True), (False, True))]
+
+
+def in_all_cases(scenario, *arguments):
+    """Return the scenario's result for each case. They run at once in groups of their own, because they mostly wait."""
+    with ThreadPoolExecutor(len(CASES)) as pool:
+        futures = {case: pool.submit(scenario, case, uuid.uuid4().hex, *arguments) for case in CASES}
+    return {case: future.result() for case, future in futures.items()}
+
+
+def error_of_closing(close, consumer):
+    """Close the consumer twice, and return the code of the first call's error, or None."""
+    code = None
+    try:
+        close(consumer)
+    except KafkaException as error:
+        code = error.args[0].code()
+    except KafkaError as error:  # On Python 3.11, the library unwraps the exception of a callback.
+        code = error.code()
+    with pytest.raises(RuntimeError, match="closed"):
+        consumer.poll(0)
+    close(consumer)
+    return code
+
+
+def wait_for_queued_assignment(admin, group):
+    wait_until(lambda: group in [listed.group_id for listed in admin.list_consumer_groups().result(60).valid], "the group")
+    wait_until(lambda: any(member.assignment.topic_partitions for member in members_of(admin, group)), "the assignment")
+    time.sleep(FETCH_SECONDS)  # Without a poll, nothing tells when the client has received it.
+
+
+def test_result_equals_that_of_the_librarys_close(servers, admin, topic):
+    def read_and_close(case, group, close):
+        revoked = []
+
+        def on_revoke(consumer, partitions):
+            revoked.append(len(partitions))
+            case.on_revoke(consumer, partitions)
+
+        consumer = Consumer(case.settings(servers, group))
+        consumer.subscribe([topic], on_revoke=on_revoke)
+        assert all(consumer.poll(60).error() is None for _ in range(RECEIVED))
+        error = error_of_closing(close, consumer)
+        return error, revoked, sum(commits_of(admin, group)), len(members_of(admin, group))
+
+    expected = {case: (case.error, [3], RECEIVED, int(case.is_static)) for case in CASES}
+    assert in_all_cases(read_and_close, Consumer.close) == expected
+    assert in_all_cases(read_and_close, close_consumer) == expected
+
+
+@pytest.mark.parametrize("resumes", [False, True], ids=["assigns", "assigns and resumes"])
+def test_queued_assignment_commits_no_record(servers, admin, topic, resumes):
+    """`Consumer.close` is compared only with an eager assignor, because with the others it can deadlock here."""
+
+    def close_before_polling(case, group, close):
+        assigned = []
+
+        def on_assign(consumer, partitions):
+            assigned.extend(partitions)
+            assign = consumer.assign if case.protocol == "eager" else consumer.incremental_assign
+            assign(partitions)
+            if resumes:
+                consumer.resume(partitions)
+            time.sleep(FETCH_SECONDS)
+            if case.raises:
+                raise KafkaException(KafkaError(case.error))
+
+        consumer = Consumer(case.settings(servers, group))
+        consumer.subscribe([topic], on_assign=on_assign, on_revoke=case._replace(raises=False).on_revoke)
+        wait_for_queued_assignment(admin, group)
+        error = error_of_closing(close, consumer)
+        assert error == (case.error if assigned else None), case
+        # A record that is put back can leave a commit of its own offset, which skips nothing.
+        commits = [offset for offset in commits_of(admin, group) if offset > 0 or not resumes]
+        return commits, len(members_of(admin, group))
+
+    with ThreadPoolExecutor(len(CASES)) as pool:
+        eager_cases = [case for case in CASES if case.protocol == "eager"]
+        plain = {case: pool.submit(close_before_polling, case, uuid.uuid4().hex, Consumer.close) for case in eager_cases}
+        ours = in_all_cases(close_before_polling, close_consumer)
+    assert ours == {case: ([], int(case.is_static)) for case in CASES}
+    assert {case: future.result() for case, future in plain.items()} == {case: ours[case] for case in eager_cases}
+
+
+def test_unread_record_that_cannot_be_decoded_is_neither_raised_nor_committed(servers, admin, topic, faults):
+    def on_assign(consumer, partitions):
+        consumer.assign(partitions)
+        consumer.resume(partitions)
+        time.sleep(FETCH_SECONDS)
+
+    def refuse(value, context):
+        wait_until(lambda: commits_of(admin, topic), "the automatic commit")
+        faults.fail("OffsetCommit", "REBALANCE_IN_PROGRESS", group=topic, times=4)
+        raise ValueError(value)
+
+    settings = {"group.instance.id": "first", "auto.commit.interval.ms": 10, "value.deserializer": refuse}
+    with closing.closing_consumer(DeserializingConsumer(settings_for(servers, topic, "eager") | settings)) as consumer:
+        consumer.subscribe([topic], on_assign=on_assign)
+        wait_for_queued_assignment(admin, topic)
+    assert sum(commits_of(admin, topic)) == 0
+    assert len(members_of(admin, topic)) == 1
+
+
+def test_consumer_may_be_closed_inside_the_block(servers):
+    with closing.closing_consumer(Consumer(settings_for(servers, "unused", "eager")), is_static=True) as consumer:
+        consumer.close()
 
 
 @pytest.mark.timeout(1200)
