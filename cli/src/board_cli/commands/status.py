@@ -49,6 +49,8 @@ def run(arguments: argparse.Namespace) -> int:
     state.processes = [process for process in state.processes if process.name in specs]
     terminal = Terminal()
     healthy = _show_processes(terminal, state, specs) if deployment().has_supervisor else _show_containers(terminal, layout)
+    if state.valkey:
+        terminal.say(f"Valkey {state.valkey}")
     if layout.low_memory:
         terminal.say(memory.NOTICE)
     drill = drill_lock.latest(layout)

@@ -447,6 +447,7 @@ class Layout:
             "save": "",
             "hz": "2",  # Housekeeping, such as removing expired keys, runs twice a second instead of ten times.
         }
+        # This program is the fallback. The supervisor replaces it with the choice of `board_cli.startup.valkey_choice`.
         command = [valkey_server(), *([str(self.secrets.valkey_file)] if self.secure else [])]
         for name, value in options.items():
             command += [f"--{name}", value]

@@ -43,6 +43,7 @@ class State:
     kafka_config: str = ""
     secure: bool | None = None
     low_memory: bool = False
+    valkey: str = ""  # Which Valkey server was last started: its version, where it was found, and its path.
 
     def save(self, path: Path) -> None:
         write_atomically(path, json.dumps(asdict(self), indent=1))

@@ -15,6 +15,7 @@ import signal
 import socket
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 
 from board_cli.clients import queues
@@ -32,7 +33,7 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES, Service
-from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores
+from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice
 from board_cli.startup.loop_compiler import LoopCompiler
 from board_cli.startup.preconditions import CLUSTER_FILE, check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
@@ -150,6 +151,7 @@ class Supervisor:
     def _start(self) -> None:
         """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self.layout)
+        valkey_choice.choose(self.layout.data, self.say)  # Without a usable server, nothing is started or changed.
         if self.layout.low_memory and bytecode.MISSING.exists():
             self.say("compiling bytecode (once), which saves memory")
             run_in_fork(bytecode.compile_libraries, self._during("compiling bytecode"), self.say)
@@ -231,7 +233,15 @@ class Supervisor:
     def _start_child(self, child: Child) -> None:
         child.state.known_brokers = list(self._membership.brokers)
         child.state.known_controllers = list(self._membership.controllers)
+        if child.spec.name == "valkey":
+            self._choose_valkey(child)
         child.start()
+
+    def _choose_valkey(self, child: Child) -> None:
+        """Choose the program at every start, because the machine's may have been removed or downgraded. Raises CliError."""
+        server = valkey_choice.choose(self.layout.data)
+        child.spec = replace(child.spec, command=(server.path, *child.spec.command[1:]))
+        self.state.valkey = server.description
 
     def _follow_membership(self) -> None:
         """Stop the brokers that `./board brokers` has removed, and have `_reap` start those that it has added."""
@@ -424,6 +434,8 @@ class Supervisor:
                     self._start_child(child)
                 except OSError as error:  # no room for its log, for instance
                     self._died(child, _explain(error), now, starting=starting)
+                except CliError as error:
+                    self._died(child, str(error), now, starting=starting)
                 self._save()
 
     def _is_held(self, child: Child) -> bool:
