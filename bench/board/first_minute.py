@@ -28,7 +28,7 @@ READY, SEEDED = "./board up until ready", "until ready and seeded"
 COMPOSE, TEST = "docker compose up --build --wait", "./board test, with its installation"
 GOALS = {READY: 0.45, SEEDED: 0.5, COMPOSE: 0.6, TEST: 0.8}
 BOUNDS = {f"{name}, against {EARLIER}": goal for name, goal in GOALS.items()}
-BASE_IMAGES = ("python:3.13-slim", "valkey/valkey:8.1", "postgres:17")
+BASE_IMAGES = ("python:3.13-slim", "valkey/valkey:9.1", "postgres:17")
 TIMEOUT_SECONDS = 1800
 
 

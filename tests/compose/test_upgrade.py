@@ -6,7 +6,9 @@ returns the JSON of a successful call. read-view is the service that builds a "p
 `board verify` compares with the databases. `engine` skips the test without Docker.
 """
 
+import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
@@ -62,8 +64,27 @@ def check_upgrade_from(commit: str, tmp_path: Path, *, has_accounts: bool) -> No
         output = today.board("verify")
         assert "compared 2 articles" in output and "no difference" in output
         assert "\nconfirmed: " in today.board("drill", "leader-dies")
+        check_broker_kill_under_load(today)
     finally:
         today.run("down", "--volumes", "--remove-orphans", "--timeout", "15")
+
+
+def check_broker_kill_under_load(project: Project) -> None:
+    """Every write that `board load` has noted in its ledger must be there afterwards."""
+
+    def acknowledged_writes() -> int:
+        return int(project.inside("drills", "sh", "-c", "cat /data/ledger/*.jsonl | wc -l"))
+
+    with ThreadPoolExecutor() as pool:
+        load = pool.submit(project.board, "load", "--seconds", "45", "--rate", "20", "--no-wait")
+        wait_until(lambda: load.done() or acknowledged_writes() >= 10, "the first writes", 120)
+        project.run("kill", "--signal", "SIGKILL", "broker-2")
+        writes_at_kill = acknowledged_writes()
+        load.result()
+    assert acknowledged_writes() > writes_at_kill
+    project.run("up", "--wait", "--no-deps", "broker-2")
+    output = project.board("verify")
+    assert re.search(r" [1-9]\d* promises of the ledger", output) and "no difference" in output
 
 
 def test_override_that_renames_the_images_of_release_1_0_0_starts_a_secured_board(engine: None, tmp_path: Path) -> None:
