@@ -219,7 +219,7 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None, *
     if reloads:
         command.append("--reload")
     log_path.write_bytes(b"")
-    with log_path.open("ab") as log:  # Append mode, because `./board purge` truncates the file.
+    with log_path.open("ab") as log:  # Append mode, because rotations and `./board purge` truncate the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
         status = _follow(process, log_path, terminal)

@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 from board_cli.drills.tail import Place
+from board_cli.processes.log_rotation import LogCursor
 
 # `servicekit.consuming.assignment` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
 ASSIGNED = "assigned "
@@ -16,13 +17,14 @@ class ProcessLog:
     """The part of a log file that is written after this object is created."""
 
     def __init__(self, path: Path) -> None:
-        self._path = path
-        self._begins = path.stat().st_size
+        self._cursor = LogCursor(path)
+        self._cursor.skip_to_end()
+        self._content = b""
 
     def new_text(self) -> str:
-        with self._path.open("rb") as log:
-            log.seek(self._begins)
-            return log.read().decode(errors="replace")
+        while chunk := self._cursor.read():
+            self._content += chunk
+        return self._content.decode(errors="replace")
 
     def first_offsets(self) -> dict[Place, int]:
         """Return the offset at which the process's consumer began to read each partition."""

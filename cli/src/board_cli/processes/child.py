@@ -124,7 +124,7 @@ class Child:
         try:
             with self.log_path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
-                # The purge of deleted content may have truncated the log since the start.
+                # A rotation or the purge of deleted content may have truncated the log since the start.
                 log.seek(max(self._log_begins if self._log_begins <= size else 0, size - LOG_TAIL_BYTES))
                 lines = log.read().decode(errors="replace").splitlines()
         except OSError:

@@ -1,12 +1,14 @@
 """Reads a process's log file for a person, while it grows."""
 
 import contextlib
+import io
 import json
-import os
 import re
 from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
+
+from board_cli.processes.log_rotation import LogCursor
 
 LINE_BYTES_MAX = 1 << 20
 # A message may quote what a visitor has sent, and a terminal would obey these characters.
@@ -14,34 +16,32 @@ _CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
 class LogReader:
-    """Begins with the last `tail` lines of the file, or with all of them. The file need not exist."""
+    """Begins with the last `tail` lines of the log and its rotated file, or with all of them. The files need not exist."""
 
     def __init__(self, path: Path, tail: int | None = None) -> None:
-        self._path = path
-        self._position = 0
-        with contextlib.suppress(FileNotFoundError):
-            if tail == 0:
-                self._position = path.stat().st_size
-            elif tail is not None:
-                lengths = deque(map(len, self._raw_lines()), maxlen=tail)
-                self._position -= sum(lengths)
+        self._cursor = LogCursor(path)
+        self._unread = io.BytesIO()  # What the cursor has passed, and `new_lines` has not yet yielded.
+        if tail == 0:
+            self._cursor.skip_to_end()
+        elif tail is not None:
+            last_lines = deque(self._raw_lines(), maxlen=tail)
+            self._unread = io.BytesIO(b"".join(last_lines) + self._unread.read())
 
     def new_lines(self) -> Iterator[str]:
         """Yield the complete lines that were added since the last call."""
-        with contextlib.suppress(FileNotFoundError):
-            for line in self._raw_lines():
-                yield from readable(line.decode(errors="replace").rstrip("\r\n")).split("\n")
+        for line in self._raw_lines():
+            yield from readable(line.decode(errors="replace").rstrip("\r\n")).split("\n")
 
     def _raw_lines(self) -> Iterator[bytes]:
-        with self._path.open("rb") as file:
-            if file.seek(0, os.SEEK_END) < self._position:  # A purge has emptied the file.
-                self._position = 0
-            file.seek(self._position)
-            while line := file.readline(LINE_BYTES_MAX):
-                if not line.endswith(b"\n") and len(line) < LINE_BYTES_MAX:
-                    return
-                self._position += len(line)
+        while True:
+            line = self._unread.readline(LINE_BYTES_MAX)
+            if line.endswith(b"\n") or len(line) == LINE_BYTES_MAX:
                 yield line
+                continue
+            chunk = self._cursor.read()
+            self._unread = io.BytesIO(line + chunk)
+            if not chunk:
+                return
 
 
 def readable(line: str) -> str:

@@ -20,6 +20,7 @@ from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.installation import default_data
 from board_cli.processes.container_parent import drills_are_on
+from board_cli.processes.log_rotation import LogRotator
 from board_cli.supervisor.action_effects import StoppedContainer
 from board_cli.supervisor.actions import Actions
 from board_cli.supervisor.control import Control
@@ -52,6 +53,7 @@ def serve(layout: DrillLayout) -> None:
 def _serve_control_port(layout: DrillLayout, remover: DrillBrokerRemover) -> NoReturn:
     has_own_brokers = os.environ["BOARD_COMPOSE_BROKER_IMAGE"] in OWN_BROKER_IMAGES
     write_atomically(layout.offered_file, " ".join(boards.under_compose(has_own_brokers=has_own_brokers)))
+    log_rotator = LogRotator(layout.log_directory)  # Drills and actions log to the volume, which Docker does not rotate.
     with (
         contextlib.closing(Actions(layout, StoppedContainer)) as actions,
         contextlib.closing(Control(layout, actions.respond)) as control,
@@ -60,6 +62,7 @@ def _serve_control_port(layout: DrillLayout, remover: DrillBrokerRemover) -> NoR
         while True:
             remover.tick(layout.membership)
             actions.tick()
+            log_rotator.tick()
             control.serve(TICK_SECONDS)
 
 

@@ -1,7 +1,7 @@
 """The process behind `board up`: it starts the board's processes in order, restarts those that die or freeze, and stops them.
 
 It has one thread. Signals set a flag, and the main loop reaps children, restarts them with back-off, writes the state file on
-every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
+every change, rotates the logs, and serves the control port. `run` never leaves a child behind. There are no resource limits.
 Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. In low-memory mode, each
 service is one process in stage 2. A drill is a failure experiment in another process; it may "hold" a child, which is then not
 restarted. `Membership` is the stored list of brokers.
@@ -31,6 +31,7 @@ from board_cli.installation import PROGRAM
 from board_cli.processes import newer_shape
 from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
+from board_cli.processes.log_rotation import LogRotator
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES, Service
 from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice
@@ -86,6 +87,7 @@ class Supervisor:
             low_memory=layout.low_memory,
         )
         self._security = Security(layout, say)
+        self._log_rotator = LogRotator(layout.log_directory)
         self._during_imports = self._during("importing modules")
         self._forks = Forks(layout, self._while_forking, say)
         self._membership = Membership.initial(layout.brokers)
@@ -215,6 +217,7 @@ class Supervisor:
 
         def check() -> None:
             self.raise_if_stopped()
+            self._log_rotator.tick()
             if reminder.is_due():
                 self.say(reminder.line(what))
 
@@ -298,6 +301,7 @@ class Supervisor:
                 self.say(reminder.line(f"waiting for {', '.join(child.spec.name for child in unready)}"))
             self.raise_if_stopped()
             self._reap(starting=True)
+            self._log_rotator.tick()
             self._note_ready()
         raise CliError(f"{unready[0].spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(unready[0])}")
 
@@ -306,6 +310,7 @@ class Supervisor:
         self._follow_membership()
         self._kill_frozen()
         self._reap(starting=False)
+        self._log_rotator.tick()
         if not self._state_is_written or self.state.fork_server_pid != self._forks.pid:
             self._save()
         for child in self._note_ready():

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
+from board_cli.processes.log_rotation import ROTATED_SUFFIX
 from board_cli.upkeep.purging.cluster import Offsets
 from board_cli.upkeep.purging.waiting import Left
 
@@ -25,7 +26,7 @@ def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:
 
 
 def empty_logs(layout: Layout) -> None:
-    """Truncate the logs of the services: ordinary lines have only ids, but an error can quote anything.
+    """Truncate the services' logs and delete their rotated files: ordinary lines have only ids, but an error can quote anything.
 
     The processes have them open for appending, so they continue at the new end. Raises OSError if a log cannot be truncated.
     """
@@ -34,6 +35,10 @@ def empty_logs(layout: Layout) -> None:
             path.write_bytes(b"")
             with path.open("a") as log:
                 log.write(f"emptied by the purge at {datetime.now(UTC).isoformat(timespec='seconds')}\n")
+    # This comes last, because a concurrent rotation may have copied a log just before it was truncated.
+    for path in layout.log_directory.glob(f"*.log{ROTATED_SUFFIX}"):
+        if not path.name.startswith(KEPT_LOGS):
+            path.unlink(missing_ok=True)
 
 
 def remove_drill_report(layout: Layout) -> None:
