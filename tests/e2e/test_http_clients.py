@@ -220,3 +220,17 @@ def test_a_refused_header_is_explained(own_board: EmbeddedBoard, path: str) -> N
         url, headers = own_board.urls["web"] + path, {"Content-Type": content_type}
         response = requests.post(url, b"name=x", headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
         assert (response.status_code, response.headers["Content-Type"]) == (status, "application/problem+json")
+
+
+@pytest.mark.parametrize("service", ["web", "article"])
+def test_a_half_closed_post_is_answered_and_a_trailer_is_no_credential(
+    own_board: EmbeddedBoard, board_id: str, service: str
+) -> None:
+    head = f"POST /v1/articles HTTP/1.1\r\nHost: {HOST}\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n"
+    token = f"Authorization: Bearer {own_board.person(AUTHOR)[1]}\r\n"
+    body = json.dumps({"board_id": board_id, "title": "제목", "content": SMALL_TEXT})
+    for header, trailer, status in ((token, "", 201), ("", token, 401)):
+        with socket.create_connection((HOST, urlsplit(own_board.urls[service]).port), ANSWER_TIMEOUT_SECONDS) as connection:
+            connection.sendall(f"{head}{header}\r\n{len(body):x}\r\n{body}\r\n0\r\n{trailer}\r\n".encode())
+            connection.shutdown(socket.SHUT_WR)
+            assert connection.makefile("rb").read().startswith(b"HTTP/1.1 %d " % status)

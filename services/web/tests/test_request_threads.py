@@ -2,11 +2,16 @@
 
 import asyncio
 import io
+from collections.abc import Iterator
+from functools import partial
 from typing import Any
+from unittest.mock import AsyncMock
+from wsgiref.validate import validator
 
 import pytest
 from board_web.request_threads import RequestThreads
 from django.http import FileResponse
+from servicekit.rest.serving.bridge import WsgiBridge
 
 SCOPE = {
     "type": "http",
@@ -38,7 +43,7 @@ def request(
     answer, sent = answer or Answer([b"do", b"ne"]), list[Any]()
 
     def application(environ: dict[str, Any], start_response: Any) -> Answer:
-        seen.update(environ)
+        seen.update(environ, body=environ["wsgi.input"].read())
         start_response("201 Created", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
         return answer
 
@@ -59,7 +64,7 @@ def test_environ_has_the_requests_path_headers_and_body() -> None:
     assert (seen["REQUEST_METHOD"], seen["wsgi.url_scheme"], seen["QUERY_STRING"]) == ("POST", "https", "q=%EA%B8%80")
     assert (seen["HTTP_HOST"], seen["REMOTE_ADDR"], seen["SERVER_PORT"]) == ("board", "10.0.0.7", "8000")
     assert (seen["HTTP_COOKIE"], seen["HTTP_ACCEPT"]) == ("a=1; b=2", "x,y")
-    assert (seen["CONTENT_TYPE"], seen["CONTENT_LENGTH"], seen["wsgi.input"].read().decode()) == ("text/plain", "3", "글")
+    assert (seen["CONTENT_TYPE"], seen["CONTENT_LENGTH"], seen["body"].decode()) == ("text/plain", "3", "글")
 
 
 @pytest.mark.parametrize("name", [b"x_forwarded_for", b"content_length"])
@@ -87,6 +92,37 @@ def test_a_file_is_sent_in_pieces_and_closed() -> None:
 
 @pytest.mark.parametrize(("path", "words"), [("/b/free/new", "65,536 characters"), ("/v1/tokens", '"code": "too_large"')])
 def test_oversized_body_gets_413_that_names_the_limit(path: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(SCOPE, "path", path)
+    monkeypatch.setitem(SCOPE, "raw_path", path.encode())
     seen, sent, _ = request([], b"a" * ((1 << 20) + 1))
     assert not seen and sent[0]["status"] == 413 and words in sent[1]["body"].decode()
+
+
+def run(bridge: WsgiBridge, *later_messages: dict[str, Any]) -> list[Any]:
+    """Send a request with the body "text", and return the ASGI messages of its response."""
+    incoming, send = asyncio.Queue[Any](), AsyncMock()
+    for message in ({"type": "http.request", "body": b"text"}, *later_messages):
+        incoming.put_nowait(message)
+    asyncio.run(bridge(SCOPE | {"headers": [(b"content-length", b"0" * 5000 + b"4")]}, incoming.get, send))
+    return [call.args[0] for call in send.call_args_list]
+
+
+@pytest.mark.parametrize("bridge", [RequestThreads, partial(WsgiBridge, threads=1, queue_seconds=60, body_bytes_max=4)])
+def test_the_bridge_follows_pep_3333(bridge: Any) -> None:
+    def application(environ: dict[str, Any], start_response: Any) -> Iterator[bytes]:
+        write = start_response("200 OK", [("Content-Type", "text/plain")])
+        write(b"a ")
+        yield environ["wsgi.input"].read(int(environ["CONTENT_LENGTH"]))
+
+    start, *pieces = run(bridge(validator(application)))
+    assert (start["status"], b"".join(piece["body"] for piece in pieces)) == (200, b"a text")
+
+
+def test_a_download_ends_when_its_client_leaves() -> None:
+    file = io.BytesIO(bytes(100 * FileResponse.block_size))
+
+    def application(environ: dict[str, Any], start_response: Any) -> FileResponse:
+        start_response("200 OK", [])
+        return FileResponse(file)
+
+    assert len(run(RequestThreads(application), {"type": "http.disconnect"})) < 100
+    assert file.closed

@@ -51,6 +51,7 @@ ALIASES = {
     "servicekit.sqlite_turns": "servicekit.db.sqlite_lock",
     "servicekit.task_runner": "servicekit.outbox.task_runner",
     "servicekit.rest.server:DRAIN_POLL_SECONDS": "servicekit.rest.serving.draining:DRAIN_POLL_SECONDS",
+    "servicekit.rest.serving.bridge:WSGI_VARIABLES": "servicekit.rest.serving.asgi:WSGI_VARIABLES",
     "servicekit.processes:WEB_BACKLOG": "servicekit.rest.server:WEB_BACKLOG",
     "servicekit.processes:WEB_BODY_BOUNDS": "servicekit.rest.server:WEB_BODY_BOUNDS",
     "servicekit.processes:WEB_CONNECTIONS_MAX": "servicekit.rest.server:WEB_CONNECTIONS_MAX",

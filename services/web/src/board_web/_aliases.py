@@ -232,6 +232,7 @@ ALIASES = {
     "board_web.pictures.slots:Places": "board_web.pictures.slots:Slots",
     "board_web.request_threads:Answer": "board_web.request_threads:Response",
     "board_web.request_threads:RequestThreads.answer": "render",
+    "board_web.request_threads:environ_of": "servicekit.rest.serving.asgi:environ_of",
     "board_web.staff.member_list:EMAIL": "board_web.staff.lists.headings:EMAIL",
     "board_web.staff.member_list:HEADINGS": "board_web.staff.lists.headings:HEADINGS",
     "board_web.staff.member_list:MAILBOX": "board_web.staff.lists.cells:MAILBOX",

@@ -50,7 +50,7 @@ def application(environ: dict[str, Any], start_response: Any) -> Answer:
 def port(monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
     """Yield the port of a server with short timeouts."""
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 0.2)
-    monkeypatch.setattr(request_threads, "BODY_SECONDS", 0.2)
+    monkeypatch.setattr(request_threads.RequestThreads, "_body_seconds", 0.2)
     listener = socket.create_server(("127.0.0.1", 0))
     threads = request_threads.RequestThreads(application)
     config = uvicorn.Config(threads, http=protocol.BoundedHeadProtocol, lifespan="off", log_config=None, timeout_keep_alive=60)
@@ -123,9 +123,10 @@ def test_keep_alive_connection_may_idle_longer_than_the_header_timeout(port: int
 @pytest.mark.parametrize("bound", ["queue", "connections"])
 def test_overload_gets_503_with_retry_after(port: int, bound: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
-    monkeypatch.setattr(request_threads, "BODY_SECONDS", 30)
+    monkeypatch.setattr(request_threads.RequestThreads, "_body_seconds", 30)
     if bound == "queue":
-        monkeypatch.setattr(request_threads, "QUEUE_SECONDS", -1)  # Every request has waited too long for a thread.
+        expired = property(lambda _: -1)  # Every request has waited too long for a thread.
+        monkeypatch.setattr(request_threads.RequestThreads, "_queue_seconds", expired, raising=False)
     else:
         limit = property(lambda _: 1, lambda *_: None)  # Always 1, whatever uvicorn assigns.
         monkeypatch.setattr(protocol.BoundedHeadProtocol, "limit_concurrency", limit, raising=False)
@@ -184,7 +185,7 @@ def test_a_large_body_does_not_count_towards_the_head_that_follows_it() -> None:
 @pytest.mark.full
 def test_a_kept_connection_takes_large_bodies_with_an_offer_and_expect(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
-    monkeypatch.setattr(request_threads, "BODY_SECONDS", 30)
+    monkeypatch.setattr(request_threads.RequestThreads, "_body_seconds", 30)
     body = bytes(range(256)) * 4000
     with connect(port) as client, client.makefile("rb") as incoming:
         for request in (post, chunked_post):
@@ -217,7 +218,7 @@ def test_an_invalid_request_gets_400(invalid: bytes) -> None:
     ],
 )
 def test_a_response_that_must_have_no_body_has_none(start: bytes, status: bytes, lengths: list[bytes]) -> None:
-    head, _, body = responses_to([start + CLOSE + b"\r\n"]).partition(b"\r\n\r\n")
+    head, _, body = responses_to([start + b"Host: localhost\r\n" + CLOSE + b"\r\n"]).partition(b"\r\n\r\n")
     assert (head.split()[1], re.findall(rb"content-length: (\d+)", head), body) == (status, lengths, b"")
 
 

@@ -11,7 +11,7 @@ from django.conf import settings
 from django.core.exceptions import DisallowedHost
 from django.http import HttpRequest
 from servicekit import correlation
-from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, environ_of, response_start
+from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, declared_bytes, environ_of, response_start
 from servicekit.telemetry import middleware as telemetry
 from servicekit.telemetry import tracing
 
@@ -55,7 +55,7 @@ class Gateway:
             telemetry.record(request, f"gateway:{service.name}", response.status, started, span)
 
         body_bytes = None if request.method == "HEAD" else len(response.body)
-        has_unread_body = _announces_too_much(request)
+        has_unread_body = _announces_too_much(scope)
         await send(response_start(response.status, response.headers, body_bytes))
         await send({"type": "http.response.body", "body": response.body, "more_body": has_unread_body})
         if has_unread_body:
@@ -81,7 +81,7 @@ class Gateway:
         """Check the request and forward it. Return None if the client has left before sending all of it."""
         if not service.publishes(request.path):
             return refusals.not_published(service.name)
-        if _announces_too_much(request):
+        if _announces_too_much(scope):
             return refusals.too_large()
         try:
             async with asyncio.timeout(BODY_SECONDS):
@@ -128,14 +128,11 @@ def _request_of(scope: Scope) -> HttpRequest:
     request.method = scope["method"]
     request.path = request.path_info = scope["path"]
     request.META = environ_of(scope, b"")
-    # Uvicorn has checked that the length is a number.
-    request.META["CONTENT_LENGTH"] = dict(scope["headers"]).get(b"content-length", b"0").decode()
     return request
 
 
-def _announces_too_much(request: HttpRequest) -> bool:
-    # `int` would refuse a number with thousands of leading zeros.
-    return bool(float(request.META["CONTENT_LENGTH"]) > settings.DATA_UPLOAD_MAX_MEMORY_SIZE)
+def _announces_too_much(scope: Scope) -> bool:
+    return bool(declared_bytes(scope) > settings.DATA_UPLOAD_MAX_MEMORY_SIZE)
 
 
 def _django_refuses(request: HttpRequest, scheme: str) -> bool:

@@ -5,12 +5,11 @@ from urllib.parse import urlsplit, urlunsplit
 
 from django.http import HttpRequest
 from servicekit.rest import service_key
+from servicekit.rest.serving.bridge import HOP_BY_HOP
 
 from board_web.gateway.routes import Service
 from board_web.request_threads import Headers
 
-# These describe one connection, and not the message (RFC 9110, 7.6.1).
-HOP_BY_HOP = frozenset({"connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"})
 NOT_FOR_SERVICES = frozenset(
     {
         # The only credential of the public API is a token.
@@ -38,7 +37,7 @@ def for_service(request: HttpRequest, scheme: str) -> dict[str, str]:
         for name, value in _end_to_end(request.headers.items())
         if name not in NOT_FOR_SERVICES and not name.startswith("x-forwarded-")
     }
-    # Behind a trusted proxy, uvicorn has taken the address and the scheme from that proxy's headers.
+    # Behind a trusted proxy, an outer layer has taken the address and the scheme from that proxy's headers.
     return passed | {"x-forwarded-for": request.META["REMOTE_ADDR"], "x-forwarded-proto": scheme}
 
 

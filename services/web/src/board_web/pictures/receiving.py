@@ -23,7 +23,7 @@ from django.http import HttpRequest
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from servicekit.rest.identity import TokenAuthentication
-from servicekit.rest.serving.asgi import Message, Receive, Scope, Send, environ_of, refuse
+from servicekit.rest.serving.asgi import Message, Receive, Scope, Send, declared_bytes, environ_of, refuse
 
 from board_web import picture_sizes
 from board_web.pictures.refusals import NotTaken
@@ -68,7 +68,7 @@ class Uploads:
         environ = environ_of(scope, b"")
         async with AsyncExitStack() as stack:
             try:
-                body = await self._receive(pieces, _declared_bytes(scope), environ, stack)
+                body = await self._receive(pieces, declared_bytes(scope), environ, stack)
             except TimeoutError:
                 await refuse(send, 408, TOO_SLOW)
                 return
@@ -81,20 +81,18 @@ class Uploads:
             await _drop(pieces)  # Discard the rest of the request, and only then end the response.
             await send({"type": "http.response.body"})
 
-    async def _receive(
-        self, pieces: AsyncIterator[bytes], declared_bytes: int, environ: Environ, stack: AsyncExitStack
-    ) -> IO[bytes]:
+    async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: AsyncExitStack) -> IO[bytes]:
         """Return the whole body, or its beginning after setting CUT in `environ`. Raises TimeoutError or ConnectionError."""
         beginning = io.BytesIO()
         # An API client has no form text to preserve, so an oversized upload is rejected without reading anything.
-        if declared_bytes > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
+        if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
             environ[CUT] = "too_large"
             return beginning
         is_whole = await _copy(pieces, beginning, BEGINNING_BYTES)
         if is_whole and not environ["PATH_INFO"].startswith(API) and not _FILE_PART.search(beginning.getvalue()):
             return beginning  # A small form without files is not an upload, and need not queue.
         try:
-            if declared_bytes > REQUEST_BYTES_MAX:
+            if declared > REQUEST_BYTES_MAX:
                 raise NotTaken("too_large")
             sender = await self._threads.in_thread(_sender, environ)
             return await self._queue(sender, beginning, None if is_whole else pieces, stack)
@@ -136,11 +134,6 @@ def _may_have_pictures(scope: Scope) -> bool:
         return False
     media_type: bytes = dict(scope["headers"]).get(b"content-type", b"")
     return scope["path"].startswith(API) or media_type.lower().startswith(b"multipart/form-data")
-
-
-def _declared_bytes(scope: Scope) -> int:
-    """Return the Content-Length, which the HTTP parser has validated, or 0 for a chunked body."""
-    return int(dict(scope["headers"]).get(b"content-length", 0))
 
 
 def _sender(environ: Environ) -> int:

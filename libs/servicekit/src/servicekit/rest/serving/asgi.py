@@ -1,6 +1,7 @@
 """For the ASGI applications in front of Django: type aliases, the start of a response, a plain error and the WSGI environment."""
 
 import io
+import sys
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import Any
@@ -12,13 +13,13 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 WITHOUT_BODY = (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED)
+WSGI_VARIABLES = {"wsgi.version": (1, 0), "wsgi.multithread": True, "wsgi.multiprocess": True, "wsgi.run_once": False}
 
 
 def response_start(status: int, headers: list[tuple[str, str]], body_bytes: int | None) -> Message:
     """Return the message that starts a response, with the right Content-Length. `body_bytes` is None if it is not known.
 
-    Without a length, uvicorn would send chunks even to a client of HTTP/1.0, which does not know them. A 204 must not have a
-    length (RFC 9110, 8.6), and in a 304 uvicorn would take it for the length of a body that is still to come.
+    A 204 must not have a length (RFC 9110, 8.6), and in a 304 uvicorn would take it for that of a body that is still to come.
     """
     encoded = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
     if status in WITHOUT_BODY:
@@ -35,10 +36,17 @@ async def refuse(send: Send, status: int, text: str, content_type: str = "text/p
     await send({"type": "http.response.body", "body": body})
 
 
+def declared_bytes(scope: Scope) -> int:
+    """Return the request's Content-Length, which the HTTP parser has validated, or 0 if it has none."""
+    digits = dict(scope["headers"]).get(b"content-length", b"")
+    return int(digits.strip().lstrip(b"0") or 0)  # `int` would refuse thousands of leading zeros.
+
+
 def environ_of(scope: Scope, body: bytes) -> dict[str, Any]:
     """Build the WSGI environment (PEP 3333) of an ASGI request. Its strings are bytes decoded as Latin-1."""
     (host, port), client = scope["server"], scope["client"]
     environ = {
+        **WSGI_VARIABLES,
         "REQUEST_METHOD": scope["method"],
         "SCRIPT_NAME": "",
         "PATH_INFO": unquote_to_bytes(scope["raw_path"]).decode("latin-1"),
@@ -49,6 +57,7 @@ def environ_of(scope: Scope, body: bytes) -> dict[str, Any]:
         "REMOTE_ADDR": client[0] if client else "",
         "wsgi.url_scheme": scope["scheme"],
         "wsgi.input": io.BytesIO(body),
+        "wsgi.errors": sys.stderr,
     }
     for raw_name, raw_value in scope["headers"]:
         name, value = raw_name.decode("latin-1"), raw_value.rstrip(b" \t").decode("latin-1")
