@@ -12,6 +12,7 @@ from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import jwt
 import pytest
@@ -20,6 +21,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.http import HttpResponse
 from django.test import Client
+from redis import RedisError
 from rest_framework.exceptions import ValidationError
 from service_suite import client_of, private_key, token
 from servicekit.rest import revocations
@@ -195,3 +197,28 @@ def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
     assert (refusal.value.field, refusal.value.code) == ("writer_id", "not_caller")
     assert refusal.value.problem == f"the token belongs to user {KIM.id}, not 7; send the token of the user who acts"
     assert reader_of(SimpleNamespace(user=object())) is None
+
+
+@pytest.mark.parametrize("stored", [RedisError("away"), None], ids=["Valkey is down", "Valkey has no list"])
+def test_a_process_that_has_never_read_the_revocations_accepts_only_new_tokens(
+    stored: RedisError | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    valkey, now = Mock(get=Mock(side_effect=[stored, b"{}", stored])), int(time.time())
+    monkeypatch.setattr(revocations, "_client", lambda url: valkey)
+    monkeypatch.setattr(revocations, "threading", Mock())
+    monkeypatch.setattr(revocations, "time", clock := Mock(time=lambda: now))
+    monkeypatch.setattr(revocations, "known", revocations.Revocations())
+
+    def ask(age: int, lifetime: int = 3600) -> HttpResponse:
+        return me(f"Bearer {jwt.encode(claims(iat=now - age, exp=now - age + lifetime), private_key(), 'EdDSA')}")
+
+    revocations.follow()
+    refusal = ask(age=1)
+    assert (refusal.status_code, refusal["Retry-After"], refusal.json()["code"]) == (503, "3", "unavailable")
+    assert ask(age=0).status_code == 200
+    assert ask(age=9, lifetime=60).status_code == 200  # Web signs such tokens for its pages.
+    clock.time = lambda: now + 121
+    assert ask(age=0).status_code == 503
+    for _ in range(2):  # The list comes, and then stays in force through the next outage.
+        revocations.known.refresh()
+        assert ask(age=1000).status_code == 200

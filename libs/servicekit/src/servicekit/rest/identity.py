@@ -101,10 +101,10 @@ def _read_cached(token: bytes) -> tuple[Caller, int]:
     return _read(token, public_key())
 
 
-def _caller_in(token: bytes) -> Caller:
+def _read_unexpired(token: bytes) -> tuple[Caller, int]:
     """Verify a token, using the cached result until the token expires."""
     caller, expires = _read_cached(token)
-    return caller if datetime.now(UTC).timestamp() < expires else verify(token, public_key())
+    return (caller, expires) if datetime.now(UTC).timestamp() < expires else _read(token, public_key())
 
 
 @cache
@@ -123,6 +123,15 @@ def public_key() -> Ed25519PublicKey:
     return key
 
 
+class _RevocationsUnknown(AuthenticationFailed):
+    """The token is not accepted now, but its owner should keep it."""
+
+    status_code = 503  # type: ignore[assignment]
+    default_code = "unavailable"
+    default_detail = "Valkey has not yet said which tokens are revoked; try again later, or with a new token"
+    wait = revocations.INTERVAL_SECONDS  # It becomes the header Retry-After.
+
+
 class TokenAuthentication(BaseAuthentication):
     """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad or revoked token is refused."""
 
@@ -132,7 +141,9 @@ class TokenAuthentication(BaseAuthentication):
             return None
         if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
             raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
-        caller = _caller_in(token.strip())
+        caller, expires = _read_unexpired(token.strip())
+        if not revocations.known.can_judge(caller.issued_at, expires):
+            raise _RevocationsUnknown
         if revocations.known.is_revoked(caller.id, caller.generation, caller.issued_at):
             raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
         return caller, None

@@ -3,13 +3,14 @@
 A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
 generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the cached
 list stays in force. If Valkey is restored to an older state, a process still rejects the tokens that it knew to be revoked.
+A process that has never read the list cannot judge a token (`can_judge`).
 """
 
 import json
 import logging
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
 
@@ -26,6 +27,7 @@ INTERVAL_SECONDS = 3.0
 REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 REMEMBERED_SECONDS = 7 * 86_400  # the longest lifetime of a token, and so how long a dropped revocation matters
+_NEW_TOKEN_SECONDS = 120  # Web has read the account so recently for such a token that it may pass without the list.
 # At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
 # The list takes about 25 bytes for each account that had a revocation within the last week.
 _ANNOUNCE = """#!lua flags=allow-oom
@@ -58,6 +60,24 @@ class Revocations:
         self._is_failing = False
         # Whether the last attempt found no list, in which case this process may have missed a revocation.
         self.is_in_doubt = False
+        self._waiting_since: int | None = None  # The Unix time at which `follow` began, until the first list has come.
+
+    def can_judge(self, issued_at: int, expires_at: int) -> bool:
+        """Return whether `is_revoked` may be trusted for a token with these Unix times.
+
+        Before the first list, that holds only for a new token that was issued during the wait, and for the short-lived ones
+        with which web calls the services. So members can still use the pages and log in while Valkey is down.
+        """
+        waiting_since = self._waiting_since
+        if waiting_since is None:
+            return True
+        is_short_lived = expires_at - issued_at <= _NEW_TOKEN_SECONDS
+        return is_short_lived or issued_at >= max(waiting_since, time.time() - _NEW_TOKEN_SECONDS)
+
+    def fall_back_on(self, read_list: Callable[[], dict[int, int]]) -> None:
+        """Take the first list from another source if Valkey has not given one."""
+        if self._waiting_since is not None:
+            self._replace(read_list())
 
     def is_revoked(self, user_id: int, generation: int, issued_at: float = 0.0) -> bool:
         """Return whether a token with this generation, issued at this Unix time, is revoked."""
@@ -89,9 +109,12 @@ class Revocations:
                 former_lowest, _ = dropped.get(user_id, (0, 0.0))
                 dropped[user_id] = max(lowest, former_lowest), now
         self._dropped, self._generations = dropped, generations
+        self._waiting_since = None
 
     def follow(self) -> None:
         """Read the list now, before the first request, and after each change until the process ends."""
+        if valkey_url():  # In a project without Valkey, nothing can revoke a token.
+            self._waiting_since = int(time.time())
         self.refresh()
         threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
 
