@@ -154,6 +154,18 @@ def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServ
     assert not is_accepted(minas_token) and not is_accepted(others_token) and announcer.warning() is None
 
 
+def test_web_takes_its_first_list_from_the_database(valkey: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    mina, jun = person("mina"), person("jun")
+    minas_token, juns_token = keys.token_for(mina, HOUR), keys.token_for(jun, HOUR)
+    standing.revoke_tokens(mina)
+    with valkey.client() as client:
+        client.flushall()
+    monkeypatch.setattr(revocations.known, "_keep_reading", lambda: None)
+    revocations.follow()
+    revoking.load_if_unknown()
+    assert not is_accepted(minas_token) and is_accepted(juns_token)
+
+
 @pytest.mark.usefixtures("valkey")
 def test_an_older_list_in_valkey_brings_no_revoked_token_back() -> None:
     mina = person("mina")

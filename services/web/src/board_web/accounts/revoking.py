@@ -49,7 +49,21 @@ def forget_expired() -> None:
 
 def announce() -> None:
     """Copy the revocations from the database to Valkey. Raises DatabaseError or RedisError if either fails."""
-    revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))  # noqa: S608 - a model's table
+    revocations.announce(_stored_list())
+
+
+def load_if_unknown() -> None:
+    """Give a process of web that has started without Valkey the list from the database."""
+    try:
+        revocations.known.fall_back_on(_stored_list)
+    except (DatabaseError, InterfaceError) as error:
+        log.warning("failed to read the revoked tokens from the database too: %s", error)
+    finally:
+        connection.close()
+
+
+def _stored_list() -> dict[int, int]:
+    return dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}"))  # noqa: S608 - a model's table
 
 
 def _announce_at_once() -> None:
