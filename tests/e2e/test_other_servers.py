@@ -5,7 +5,7 @@ Each test runs one beside a board, through `./board run`.
 
 import re
 import subprocess
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 import requests
@@ -22,6 +22,7 @@ GUNICORN = "gunicorn --preload --no-control-socket --bind {address}"
 WITH_SETTINGS = "env DJANGO_SETTINGS_MODULE={package}.settings"
 PLAIN_WSGI = f"{WITH_SETTINGS} {GUNICORN} django.core.wsgi:get_wsgi_application()"
 RUNSERVER = "python manage.py runserver --noreload {address}"
+UVICORN = "uvicorn board_web.asgi:application --port {port} --http h11 --no-proxy-headers"
 SERVERS = {
     "plain WSGI": PLAIN_WSGI,
     "plain ASGI": f"{WITH_SETTINGS} uvicorn --port {{port}} --factory django.core.asgi:get_asgi_application",
@@ -56,6 +57,10 @@ def serving(board, name, command):
             yield url
         finally:
             server.terminate()
+            try:
+                server.wait(ANSWER_TIMEOUT_SECONDS)
+            finally:
+                server.kill()
 
 
 def get(url, **options):
@@ -115,15 +120,20 @@ def test_web_knows_that_staff_have_chosen_a_club(board):
         board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("learner"))
 
 
-@pytest.mark.parametrize(
-    "command", ["uvicorn board_web.asgi:application --port {port} --http h11", RUNSERVER], ids=["asgi.py", "runserver"]
-)
+@pytest.mark.parametrize("command", [UVICORN, RUNSERVER], ids=["asgi.py", "runserver"])
 def test_web_has_its_pages_static_files_and_gateway(board, command):
     with serving(board, "web", command) as url:
         page = get(url)
         assert page.status_code == 200
         assert get(url + re.search(r'href="(/static/[^"]+\.css)"', page.text)[1]).status_code == 200
         assert post_with(board.staff_token(), url).status_code == 201
+
+
+def test_asgi_py_trusts_the_boards_proxy_and_stops_while_a_stream_is_open(board):
+    proxied = {"X-Forwarded-Proto": "https", "X-Forwarded-For": "192.0.2.1"}
+    with ExitStack() as streams, serving(board, "web", f"env BOARD_PROXY=127.0.0.1 {UVICORN}") as url:
+        assert get(f"{url}/login", headers=proxied).status_code == 200
+        assert streams.enter_context(get(f"{url}/live", headers=proxied, stream=True)).status_code == 200
 
 
 def test_celery_runs_a_services_task(board, tmp_path):

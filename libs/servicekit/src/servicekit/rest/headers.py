@@ -1,8 +1,14 @@
-"""Limits the length of request headers before Django reads them, because it parses `; name=value` in quadratic time."""
+"""Limits the length of request headers before Django reads them, because it parses `; name=value` in quadratic time.
 
+It also supplies the Content-Length of a chunked body, which Django would otherwise take for an empty one.
+"""
+
+import io
 import json
 from collections.abc import Callable, Iterable
 from typing import Any
+
+from django.conf import settings
 
 from servicekit.rest.cors import CorsMiddleware
 from servicekit.rest.problems import CONTENT_TYPE, as_json
@@ -35,9 +41,24 @@ def bounded(application: Application) -> Application:
             elif parameters.count("charset") != parameters.replace('"', "").count("charset=utf-8"):
                 title = "a form must have charset=utf-8, or none"
                 return _refuse(environ, start_response, "415 Unsupported Media Type", "unsupported_media_type", title)
+        if "HTTP_TRANSFER_ENCODING" in environ and not environ.get("CONTENT_LENGTH"):  # Our own server sets the length.
+            return _respond_to_chunks(application, environ, start_response)
         return application(environ, start_response)
 
     return respond
+
+
+def _respond_to_chunks(application: Application, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+    """Read the body if the server promises that its input ends with it, as Gunicorn does."""
+    if not environ.get("wsgi.input_terminated"):
+        title = "this server takes no chunked body; send Content-Length"
+        return _refuse(environ, start_response, "411 Length Required", "length_required", title)
+    bytes_max = settings.DATA_UPLOAD_MAX_MEMORY_SIZE
+    body = environ["wsgi.input"].read(bytes_max + 1)
+    if len(body) > bytes_max:
+        title = f"the body of a request may have {bytes_max} bytes"
+        return _refuse(environ, start_response, "413 Content Too Large", "too_large", title)
+    return application(environ | {"CONTENT_LENGTH": str(len(body)), "wsgi.input": io.BytesIO(body)}, start_response)
 
 
 def _refuse(environ: dict[str, Any], start_response: Any, status: str, code: str, title: str) -> list[bytes]:

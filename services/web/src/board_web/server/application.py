@@ -5,7 +5,10 @@ Importing this module sets up nothing, so a server may fork afterwards.
 
 import asyncio
 import atexit
+import signal
 import threading
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 import django
@@ -14,6 +17,8 @@ from servicekit.rest.serving.asgi import Receive, Scope, Send
 
 if TYPE_CHECKING:
     from board_web.server.layers import Layers
+
+_END_AGAIN_SECONDS = 1.0  # A server may still accept a stream just after its stop signal.
 
 
 class WebApplication:
@@ -27,6 +32,8 @@ class WebApplication:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
             await self._follow_lifespan(receive, send)
+        elif scope["type"] == "websocket":
+            await send({"type": "websocket.close"})  # The board has no WebSocket route, so the server answers 403.
         else:
             layers = await self.start()
             await layers.application(scope, receive, send)
@@ -73,11 +80,32 @@ class WebApplication:
         except (Exception, SystemExit) as error:  # noqa: BLE001 - a server would take it for a lack of this protocol
             await send({"type": "lifespan.startup.failed", "message": repr(error)})
             return
+        _call_at_stop_signal(self._keep_ending_streams)
         await send({"type": "lifespan.startup.complete"})
         await receive()
         self.end_streams()
         await asyncio.to_thread(self.close)
         await send({"type": "lifespan.shutdown.complete"})
+
+    def _keep_ending_streams(self) -> None:
+        """A server sends lifespan.shutdown only after its last connection has closed, which an open stream would prevent."""
+        self.end_streams()
+        asyncio.get_running_loop().call_later(_END_AGAIN_SECONDS, self._keep_ending_streams)
+
+
+def _call_at_stop_signal(callback: Callable[[], None]) -> None:
+    """Run the callback in the event loop at SIGTERM or SIGINT, in addition to the server's own handlers."""
+    loop = asyncio.get_running_loop()
+
+    def handle(server_handler: Callable[..., object], *arguments: object) -> None:
+        if not loop.is_closed():
+            loop.call_soon_threadsafe(callback)
+        server_handler(*arguments)
+
+    if threading.current_thread() is threading.main_thread():  # No other thread may set a handler.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            if callable(server_handler := signal.getsignal(number)):
+                signal.signal(number, partial(handle, server_handler))
 
 
 web = WebApplication()

@@ -12,7 +12,9 @@ from servestatic import ServeStaticASGI
 from servicekit.db.pooled import use_pools
 from servicekit.rest import headers, startup
 from servicekit.rest.serving.asgi import Application
+from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
+from board_web.accounts import revoking
 from board_web.gateway.forwarding import Gateway
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
@@ -42,6 +44,7 @@ class Layers:
             call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         views = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
         startup.start()
+        revoking.load_if_unknown()
         pages = Pages(RequestThreads(views, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
         feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
@@ -54,6 +57,9 @@ class Layers:
             prefix=settings.STATIC_URL,
             immutable_file_test=HASHED_NAME,
         )
+        # Only trusted proxies may set X-Forwarded-For, or a client could forge addresses to evade the log-in limits.
+        if settings.PROXIES:
+            self.application = ProxyHeadersMiddleware(self.application, settings.PROXIES)  # type: ignore[arg-type, assignment]
 
 
 def clean_up() -> None:

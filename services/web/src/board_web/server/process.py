@@ -62,9 +62,7 @@ def serve(host: str, port: int) -> None:
             log_config=None,
             access_log=False,
             server_header=False,
-            # Only trusted proxies may set X-Forwarded-For, or a client could forge addresses to evade the log-in limits.
-            proxy_headers=bool(settings.PROXIES),
-            forwarded_allow_ips=settings.PROXIES,
+            proxy_headers=False,  # One of the layers reads them.
             limit_concurrency=CONNECTIONS_MAX,
             timeout_graceful_shutdown=STOP_TIMEOUT_SECONDS,
         )
