@@ -106,7 +106,14 @@ class WsgiBridge:
         environ = environ_of(scope, b"")
         for name in self._dropped_headers:
             environ.pop(name, None)
-        with suppress(_ClientLeft), SpooledTemporaryFile(self._memory_bytes_max) as body:
+        with suppress(_ClientLeft):
+            if _may_have_body(scope):
+                await self._respond_to_body(scope, environ, receive, send)
+            elif (await receive())["type"] == "http.request":  # Most requests need neither a file nor a timer.
+                await self.respond(environ, send, receive)
+
+    async def _respond_to_body(self, scope: Scope, environ: dict[str, Any], receive: Receive, send: Send) -> None:
+        with SpooledTemporaryFile(self._memory_bytes_max) as body:
             try:
                 async with asyncio.timeout(self._body_seconds):
                     size = await self._read_body(scope, receive, body)
@@ -208,6 +215,12 @@ async def copy_body(receive: Receive, file: IO[bytes], bytes_max: int, read_fact
             file.write(piece)
         size += len(piece)
     return size
+
+
+def _may_have_body(scope: Scope) -> bool:
+    names = dict(scope["headers"])
+    is_plain_get = scope["method"] == "GET" and scope["http_version"] == "1.1"  # HTTP/2 need not announce a body.
+    return not is_plain_get or b"content-length" in names or b"transfer-encoding" in names
 
 
 def _close(pieces: Iterable[bytes]) -> None:
