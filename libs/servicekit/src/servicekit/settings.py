@@ -66,6 +66,7 @@ CORS_ALLOW_HEADERS = [
     "cache-control",
     "content-type",
     "idempotency-key",
+    "if-match",
     "if-none-match",
     "prefer",
     "traceparent",

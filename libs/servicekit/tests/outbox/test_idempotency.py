@@ -21,6 +21,7 @@ from servicekit.outbox.idempotency import claim, key_of
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import BadInput
+from servicekit.upkeep.erasing.outbox import forget
 
 pytestmark = pytest.mark.usefixtures("database")
 
@@ -60,11 +61,16 @@ def test_key_reused_with_other_data_is_rejected() -> None:
     assert refused.value.code == "reused"
 
 
-def test_deleted_object_is_created_again_under_the_same_key() -> None:
-    """The request may have other data, and the key then refers to the new object."""
+def test_deleted_object_is_not_created_again_even_after_a_purge() -> None:
     create(1)
     OutboxEvent.objects.all().delete()
-    assert [create(2, given=("another title", 1)), create(3, given=("another title", 1))] == [2, 2]
+    with pytest.raises(BadInput, match="has been deleted"):
+        create(2)
+    forget(timezone.now() + timedelta(seconds=1))
+    assert IdempotencyKey.objects.get().digest == ""
+    with pytest.raises(BadInput, match="has been deleted"):
+        create(3)
+    assert create(4, key="new") == 4
 
 
 def test_rolled_back_request_leaves_no_key() -> None:

@@ -1,4 +1,4 @@
-"""Implements the header `Idempotency-Key`, so that a client can retry a POST without creating a second object.
+"""Implements the header `Idempotency-Key`, so that the retry of a POST or PATCH does nothing a second time.
 
 A key is committed together with its object. Each caller has its own keys, and the outbox's worker deletes them after a day.
 """
@@ -21,7 +21,10 @@ PARAMETER = OpenApiParameter(
     IDEMPOTENCY_HEADER,
     str,
     OpenApiParameter.HEADER,
-    description="Any unique text. A request that is repeated with the same key creates nothing new.",
+    description=(
+        "Any unique text. For a day, a request that is repeated with the same key creates and changes nothing, and returns the "
+        "object as it is now. A repeated POST whose object has been deleted gets 409, with the code `deleted` in `errors`."
+    ),
     pattern=f"^{_SHAPE.pattern}$",
 )
 
@@ -49,23 +52,57 @@ def claim(
     object by its id. `using` is the database's alias. Call it inside the transaction: a concurrent request with the same key then
     waits here until the first one has ended.
 
-    Raises FieldConflict if the key was used before with other data than `given`.
+    Raises FieldConflict if the key was used before with other data than `given`, or if its object has been deleted.
     """
     if key is None:
         return None
-    digest = hashlib.sha256(repr(given).encode()).hexdigest()
-    row = IdempotencyKey(caller_id=caller_id, key=key, digest=digest, created_id=new_id)
+    row = IdempotencyKey(caller_id=caller_id, key=key, digest=_digest(given), created_id=new_id)
     keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed", is_needed=False))
     # Insert the key unless it exists, and then lock whichever row is there. Its `created_id` tells which request came first.
     keys.bulk_create([row], ignore_conflicts=True)
     stored_row = keys.select_for_update().get(caller_id=caller_id, key=key)
     if stored_row.created_id == new_id:
         return None
+    return _object_of(stored_row, given, find)
+
+
+def find_earlier(key: str | None, *, caller_id: int, given: tuple[Any, ...], find: Callable[[int], T | None]) -> T | None:
+    """Return the object that an earlier request with this key has created, or None. Raises like `claim`, but reserves nothing."""
+    if key is None:
+        return None
+    stored_row = IdempotencyKey.objects.filter(caller_id=caller_id, key=key).first()
+    return None if stored_row is None else _object_of(stored_row, given, find)
+
+
+def claim_edit(key: str | None, *, caller_id: int, object_id: int, given: tuple[Any, ...]) -> bool:
+    """Reserve the key for an edit of an object. Return False if an earlier request with this key has made the edit.
+
+    Call it inside the edit's transaction. Raises FieldConflict if the key was used for another edit of this object.
+    """
+    if key is None:
+        return True
+    # A client's key has no space, so this cannot collide with the key of the POST that created the object.
+    edit_key = f"edit {_digest((object_id, key))}"
+    values = {"digest": _digest(given), "created_id": object_id}
+    stored_row, is_new = IdempotencyKey.objects.get_or_create(caller_id=caller_id, key=edit_key, defaults=values)
+    _require_same_data(stored_row, given)
+    return is_new
+
+
+def _object_of(stored_row: IdempotencyKey, given: tuple[Any, ...], find: Callable[[int], T | None]) -> T:
+    _require_same_data(stored_row, given)
     earlier_object = find(stored_row.created_id)
     if earlier_object is None:
-        # The object was deleted since; the key now refers to the new one.
-        stored_row.digest, stored_row.created_id = digest, new_id
-        stored_row.save(using=keys.db)
-    elif stored_row.digest not in (digest, ""):  # A purge of deleted data empties digests. An empty one matches any data.
-        raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
+        problem = f"the first request with this key created {stored_row.created_id}, which has been deleted; do not retry"
+        raise FieldConflict(IDEMPOTENCY_HEADER, problem, "deleted")
     return earlier_object
+
+
+def _require_same_data(stored_row: IdempotencyKey, given: tuple[Any, ...]) -> None:
+    # A purge of deleted data empties digests. An empty one matches any data.
+    if stored_row.digest not in (_digest(given), ""):
+        raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
+
+
+def _digest(values: tuple[Any, ...]) -> str:
+    return hashlib.sha256(repr(values).encode()).hexdigest()
