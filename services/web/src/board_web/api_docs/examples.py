@@ -79,6 +79,7 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         "notifications_seen_create": {},
         "thread_read": {},
         "boards_create": {"slug": "books", "name_ko": "책", "name_en": "Books"},
+        "deletion_policy_update": {"keeps_comments": True},
         "boards_partial_update": {"description": "What we are reading."},
         "articles_board_update": {"board_id": board_id, "reason": "It fits better there."},
     }

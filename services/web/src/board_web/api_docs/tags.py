@@ -56,7 +56,16 @@ TAGS = (
     Tag(
         "Moderation",
         gettext_noop("What staff decide, and the public log of it."),
-        ("* /v1/boards*", "*/hidden", "*/locked", "*/pinned", "*/board", "*/v1/decisions", "* /v1/notices/*"),
+        (
+            "* /v1/boards*",
+            "*/hidden",
+            "*/locked",
+            "*/pinned",
+            "*/board",
+            "*/v1/decisions",
+            "* /v1/notices/*",
+            "* /v1/deletion-policy",
+        ),
     ),
 )
 
