@@ -163,7 +163,9 @@ def test_concurrent_hide_edit_move_and_delete_keep_the_events_consistent() -> No
     kept, deleted = posts = [int(make()) for _ in range(2)]
     steps = [partial(attempt, services.article_delete, deleted, by=AUTHOR)]
     for post in posts:
-        steps += [partial(attempt, services.article_update, post, by=AUTHOR, title="edited")] * 2
+        steps += [
+            partial(attempt, services.article_update, post, by=AUTHOR, title="edited", content=text) for text in ("one", "two")
+        ]
         steps += [partial(attempt, moderation.article_hide, post, by=STAFF, hidden=True, reason="spam")]
         steps += [partial(attempt, moderation.article_move, post, by=STAFF, board_id=2, reason="")]
     at_once(steps)

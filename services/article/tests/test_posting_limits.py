@@ -84,7 +84,7 @@ def test_repeated_and_rejected_requests_do_not_count_and_deleting_frees_no_quota
     assert post(sora, **key).json() == first and accepted(sora, 2) == 1
     assert post(sora, **key).json() == first, "a repeated request must succeed even at the limit"
     assert sora.delete(f"/v1/articles/{first['id']}").status_code == 204
-    assert post(sora).status_code == post(sora, **key).status_code == 429
+    assert (post(sora).status_code, post(sora, **key).status_code) == (429, 409)
 
 
 @pytest.mark.usefixtures("clock")

@@ -21,11 +21,12 @@ SITE_ID = 1
 
 
 class Site(models.Model):
-    """The single row that says who may read the site. It is created when the site's or a board's audience first changes."""
+    """The single row with the site's settings. It is created when one of them, or a board's audience, first changes."""
 
     id = models.BigIntegerField(primary_key=True)
     reading = models.CharField(max_length=16, default=EVERYBODY)
     revision = models.CharField(max_length=16)  # A random token; a new one makes other services drop their cached audiences.
+    keeps_comments = models.BooleanField(default=False, db_default=False)  # See `withdrawing`.
 
     class Meta:
         db_table = "article_site"

@@ -18,12 +18,14 @@ from board_rules.posting import limits
 from board_rules.reading.policy import EVERYBODY, audience_of
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, connection, transaction
+from django.db.models import Q
 from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.db import plain_sql
 from servicekit.ids.generator import next_id
-from servicekit.outbox.idempotency import claim
+from servicekit.outbox.idempotency import claim, claim_edit
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
@@ -79,11 +81,11 @@ def article_create(
 ) -> Article:
     """Create an article, and publish `article.created`.
 
-    `request_key` is the request's Idempotency-Key. If the caller has sent it before and that request's article still exists, that
-    article is returned and nothing is written. `optional_fields` are any further texts and attributes of `board_events.fields`.
+    `request_key` is the request's Idempotency-Key. If the caller has sent it before, that request's article is returned and
+    nothing is written. `optional_fields` are any further texts and attributes of `board_events.fields`.
 
-    Raises FieldConflict if there is no such board or the key was used for another article, PermissionDenied if the board is for
-    staff only, and Throttled if the caller has reached a posting limit.
+    Raises FieldConflict if there is no such board or the key was used for another or a deleted article, PermissionDenied if the
+    board is for staff only, and Throttled if the caller has reached a posting limit.
     """
     _require_declared(optional_fields)
     texts = post_texts({"title": title, "content": content, **optional_fields})
@@ -120,33 +122,39 @@ def article_update(
     version: int | None = None,
     poll: Poll | EllipsisType | None = ...,
     reason: str = "",
+    if_match: str | None = None,
+    request_key: str | None = None,
     **optional_fields: Any,
 ) -> Article:
     """Replace the texts and the poll if they are given, and publish the article's new state. None removes the poll.
 
-    `version` is the version that the caller was editing; without it the last edit wins. `optional_fields` are any further texts
-    and attributes of `board_events.fields`. If staff change somebody else's article, `reason` goes into the moderation log.
+    `version` or the ETag in `if_match` says what the caller was editing; without them the last edit wins. An edit that changes
+    nothing, or repeats a `request_key` (the Idempotency-Key), returns the article as it is. `optional_fields` are any further
+    texts and attributes of `board_events.fields`. If staff change somebody else's article, `reason` goes into the moderation log.
 
     Raises NotFound if there is no such article, PermissionDenied or ArticleLocked if the caller may not edit it, and
-    VersionChanged if `version` is not the current one.
+    VersionChanged or PreconditionFailed if the caller was editing another version.
     """
     _require_declared(optional_fields)
     given = {"title": title, "content": content, **optional_fields}
     # None leaves a text as it is, but clears an attribute.
     changes = {name: value for name, value in given.items() if value is not None or name in POST_ATTRIBUTES}
+    if poll is not ...:
+        changes["poll"] = poll
     decision = log.draft("edit", log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
     with unit_of_work():
         article = article_for_update(article_id)
         _require_editable(article, by)
+        is_first_request = claim_edit(request_key, caller_id=by.id, object_id=article_id, given=tuple(changes.items()))
+        # This comes before the checks of the version, which a retry would fail because its first request has raised it.
+        if not is_first_request or _has_values(article, changes):
+            return article
+        etags.require_match(if_match, article)
         if version is not None and article.version != version:
             raise VersionChanged(article)
         if poll is not ...:
             polls.require_allowed(article.poll, poll, has_votes=article.count_voters() > 0)
-            changes["poll"] = poll
         is_correction = article.writer_id != by.id
-        # Saving an unchanged article must neither set nor clear `edited_by_staff`.
-        if (is_correction or article.edited_by_staff) and _has_values(article, changes):
-            return article
         for name, value in changes.items():
             setattr(article, name, value)
         article.edited_by_staff = is_correction
@@ -181,10 +189,11 @@ def _require_declared(fields: dict[str, Any]) -> None:
         raise TypeError(f"{names}: not a text of a post, nor an attribute; declare it in libs/events/src/board_events/fields.py")
 
 
-def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
+def article_delete(*, article_id: int, by: Caller, reason: str = "", if_match: str | None = None) -> None:
     """Delete an article with its likes. If staff delete somebody else's article, `reason` goes into the moderation log.
 
-    Raises NotFound if there is no such article, and PermissionDenied if the caller is neither its author nor staff.
+    Raises NotFound if there is no such article, PermissionDenied if the caller is neither its author nor staff, and
+    PreconditionFailed if `if_match` has the ETag of another version.
     """
     decision = log.draft("delete", log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
     with unit_of_work():
@@ -192,16 +201,17 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
         if article.writer_id != by.id and not by.is_staff:
             audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author and staff may delete an article")
+        etags.require_match(if_match, article)
         erase(article)
         if article.writer_id != by.id:
             decision_record(decision)
 
 
-def article_empty(*, article_id: int, by: Caller) -> None:
+def article_empty(*, article_id: int, by: Caller, if_match: str | None = None) -> None:
     """Erase an article's texts, attributes and poll, and unpin it. The row stays, so that other people's comments stay readable.
 
     The author may do this even while the article is locked or hidden. A second call changes nothing. Raises NotFound if there is
-    no such article, and PermissionDenied if the caller is not its author.
+    no such article, PermissionDenied if the caller is not its author, and PreconditionFailed as `article_delete` does.
     """
     with unit_of_work():
         article = article_for_update(article_id)
@@ -212,6 +222,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
         if _has_values(article, empty_values):
             return
+        etags.require_match(if_match, article)
         for name, value in empty_values.items():
             setattr(article, name, value)
         article.modified_at = now()
@@ -230,6 +241,15 @@ def _empty_values() -> dict[str, Any]:
     new_article = Article()
     attributes = {name: getattr(new_article, name) for name in POST_ATTRIBUTES}
     return dict.fromkeys(POST_TEXTS, "") | attributes | {"title": EMPTY_TITLE, "poll": None, "edited_by_staff": False}
+
+
+def emptied_filter() -> Q:
+    """Return the condition that selects emptied articles in a query."""
+    condition = Q()
+    for name, value in _empty_values().items():
+        # For a JSONField, a comparison with None would mean JSON's null.
+        condition &= Q((f"{name}__isnull", True)) if value is None else Q((name, value))
+    return condition
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:

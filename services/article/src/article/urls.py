@@ -6,7 +6,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article.api import articles, audiences, boards, cursors, moderation, polls, slices, writers
+from article.api import articles, audiences, boards, cursors, deletion_policy, moderation, polls, slices, writers
 
 register_converter(IdConverter, "id")
 
@@ -35,6 +35,7 @@ urlpatterns = [
     path("v1/writers/<id:writer_id>/articles", declare(Rule.OWN, writers.ArticlesView.as_view())),
     path("v1/writers/<id:writer_id>/likes", declare(Rule.OWN, writers.LikesView.as_view())),
     path("v1/writers/<id:writer_id>/votes", declare(Rule.OWN, writers.VotesView.as_view())),
+    path("v1/deletion-policy", declare(Rule.OPEN, deletion_policy.DeletionPolicyView.as_view())),
     path("v1/reading", declare(Rule.OPEN, audiences.PolicyView.as_view())),
     path("v1/reading/articles", declare(Rule.OPEN, audiences.AudiencesView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),

@@ -23,6 +23,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
+from servicekit.rest import etags
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
@@ -213,14 +214,14 @@ class BoardsView(APIView):
 class ArticlesView(APIView):
     @extend_schema(
         request=ArticleCreateInput,
-        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
+        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER, etags.ETAG],
         responses={201: ArticleOutput, **limits.RESPONSES},
     )
     def post(self, request: Request) -> Response:
         """Write an article."""
         fields = ArticleCreateInput.read(request)
         article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **fields)
-        return Response(ArticleOutput(article).data, status=status.HTTP_201_CREATED)
+        return etags.respond(request, ArticleOutput(article).data, status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
     def get(self, request: Request) -> Response:
@@ -291,28 +292,51 @@ def _access(request: Request, article: Article) -> dict[str, Any]:
 
 
 class ArticleView(APIView):
-    @extend_schema(responses=ArticleOutput)
+    @extend_schema(parameters=[etags.ETAG], responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        """One article with its text."""
-        return Response(ArticleOutput(selectors.article_read(article_id, reader_of(request), scope_of(request))).data)
+        """One article with its text. 304 when `If-None-Match` has the `ETag` of a response that is still right."""
+        article = selectors.article_read(article_id, reader_of(request), scope_of(request))
+        return etags.respond(request, ArticleOutput(article).data)
 
-    @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
+    @extend_schema(
+        request=ArticleUpdateInput,
+        parameters=[idempotency.PARAMETER, etags.IF_MATCH, etags.ETAG],
+        responses={200: ArticleOutput, **etags.RESPONSES},
+    )
     def patch(self, request: Request, article_id: int) -> Response:
         """Change an article. For its author and staff. Only an edit of somebody else's article is logged, with `reason`.
 
-        403 for members while it is locked. 409 when `version` is given and is not the present one.
+        403 for members while it is locked. 409 when `version` is given and is not the present one. A request that changes
+        nothing, such as a retry, gets 200 whatever its `version` and `If-Match`, and does not mark the article as edited.
         """
         fields = ArticleUpdateInput.read(request)
         try:
-            article = services.article_update(article_id=article_id, by=caller_of(request), **fields)
+            article = services.article_update(
+                article_id=article_id,
+                by=caller_of(request),
+                if_match=etags.if_match_of(request),
+                request_key=idempotency.key_of(request),
+                **fields,
+            )
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=ArticleOutput(changed.article).data) from changed
-        return Response(ArticleOutput(article).data)
+        return etags.respond(request, ArticleOutput(article).data)
 
-    @extend_schema(parameters=[ReasonInput], responses={204: None})
+    @extend_schema(parameters=[ReasonInput, etags.IF_MATCH], responses={204: None, **etags.RESPONSES})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Delete an article with its likes. For its author and staff."""
-        services.article_delete(article_id=article_id, by=caller_of(request), **query_of(request, ReasonInput))
+        """Delete an article with its likes, votes and comments. For its author and staff.
+
+        **By default this also removes the comments of other members**, even if the article is locked or pinned. To keep them, as
+        the board's pages do, send `DELETE /v1/articles/{article_id}/text?keep=if_commented`. If `/v1/deletion-policy` has
+        `keeps_comments`, the author's request to this route does the same as that one.
+        """
+        withdrawing.article_delete_by_policy(
+            article_id=article_id,
+            by=caller_of(request),
+            authorization=credentials_of(request),
+            if_match=etags.if_match_of(request),
+            **query_of(request, ReasonInput),
+        )
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
@@ -321,13 +345,20 @@ class TextQuery(serializers.Serializer[Any]):
 
 
 class TextView(APIView):
-    @extend_schema(parameters=[TextQuery], responses={204: None})
+    @extend_schema(parameters=[TextQuery, etags.IF_MATCH], responses={204: None, **etags.RESPONSES})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Erase the texts, leaving an article with the title `[deleted]` whose comments stay readable. For its author."""
+        """Erase the texts, leaving an article with the title `[deleted]` whose comments stay readable. For its author.
+
+        With `keep=if_commented`, the whole article is deleted if it is certain that nobody else has commented.
+        """
+        caller = caller_of(request)
+        if_match = etags.if_match_of(request)
         if query_of(request, TextQuery)["keep"] == "always":
-            services.article_empty(article_id=article_id, by=caller_of(request))
+            services.article_empty(article_id=article_id, by=caller, if_match=if_match)
         else:
-            withdrawing.article_withdraw(article_id=article_id, by=caller_of(request), authorization=credentials_of(request))
+            withdrawing.article_withdraw(
+                article_id=article_id, by=caller, authorization=credentials_of(request), if_match=if_match
+            )
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 

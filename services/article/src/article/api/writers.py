@@ -3,6 +3,7 @@
 from typing import Any
 
 from board_rules.decisions.api import ReasonInput, RemovalOutput
+from board_rules.reading.routes import credentials_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import IsAuthenticated
@@ -15,7 +16,7 @@ from servicekit.rest.identity import HandOverInput, caller_of, require_own_id
 from servicekit.rest.pagination import listed, page
 from servicekit.rest.parsing import body_of, query_of
 
-from article import writers
+from article import withdrawing, writers
 from article.api.articles import ArticlePageQuery, StateListOutput
 from article.models import Like, Vote
 
@@ -58,8 +59,15 @@ class ArticlesView(APIView):
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
-        """Delete a batch of a person's articles. For that person and staff."""
-        removed, remaining = writers.articles_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
+        """Delete a batch of a person's articles. For that person and staff.
+
+        **By default this also removes all comments on them, including those of other members.** If `/v1/deletion-policy` has
+        `keeps_comments`, the person's own request only empties the articles on which others have commented, and counts them as
+        removed.
+        """
+        removed, remaining = withdrawing.articles_remove_by_policy(
+            writer_id=writer_id, by=caller_of(request), authorization=credentials_of(request), **query_of(request, ReasonInput)
+        )
         return Response({"removed": removed, "remaining": remaining})
 
     @extend_schema(request=HandOverInput, responses={200: RemovalOutput})

@@ -1,0 +1,95 @@
+"""Conditional and repeated requests: `If-Match`, `If-None-Match`, and retries of an edit."""
+
+from functools import partial
+from typing import Any
+
+import pytest
+from article.models import Article
+from at_once import at_once
+from outbox_events import outbox_events
+from service_suite import client_of
+
+pytestmark = pytest.mark.usefixtures("database")
+on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+JSON = "application/json"
+AUTHOR, STAFF, OTHER = 5, 6, 7
+
+
+def write() -> tuple[str, str]:
+    """Return the path and the ETag of a new article."""
+    body = {"board_id": "1", "title": "Rota", "content": "April"}
+    response = client_of(AUTHOR).post("/v1/articles", body, JSON)
+    return f"/v1/articles/{response.json()['id']}", response["ETag"]
+
+
+def edit(path: str, content: str, headers: dict[str, str] | None = None, by: int = AUTHOR, **fields: Any) -> Any:
+    return client_of(by, staff=by == STAFF).patch(path, {"content": content, **fields}, JSON, headers=headers)
+
+
+@on_sqlite
+@pytest.mark.parametrize("route", ["", "/text", "/text?keep=if_commented"])
+def test_old_etag_neither_overwrites_nor_deletes_a_correction(route: str) -> None:
+    path, old_etag = write()
+    new_etag = edit(path, "May", by=STAFF)["ETag"]
+    refused = edit(path, "June", {"If-Match": old_etag})
+    assert (refused.status_code, refused.json()["code"]) == (412, "precondition_failed")
+    assert client_of(AUTHOR).delete(path + route, headers={"If-Match": old_etag}).status_code == 412
+    assert Article.objects.get().content == "May"
+    assert client_of(AUTHOR).delete(path + route, headers={"If-Match": new_etag}).status_code == 204
+
+
+@on_sqlite
+def test_if_match_takes_a_list_or_a_star_and_only_strong_etags_of_this_article() -> None:
+    path, etag = write()
+    _, other_etag = write()
+    for wrong in (f"W/{etag}", etag.strip('"'), other_etag, "", '"*"'):
+        assert edit(path, "May", {"If-Match": wrong}).status_code == 412, wrong
+    assert edit(path, "May", {"If-Match": f'"a,b", {other_etag} ,{etag}'}).status_code == 200
+    assert edit(path, "June", {"If-Match": "*"}).status_code == 200
+    # Other refusals take precedence.
+    assert edit(path, "July", {"If-Match": etag}, by=OTHER).status_code == 403
+    assert edit("/v1/articles/1", "July", {"If-Match": "*"}).status_code == 404
+
+
+@on_sqlite
+def test_like_outdates_a_cached_response_but_not_an_edit() -> None:
+    path, etag = write()
+    cached = client_of(OTHER).get(path, headers={"If-None-Match": f"W/{etag}"})
+    assert (cached.status_code, cached.content, cached["ETag"]) == (304, b"", etag)
+    client_of(OTHER).put(f"{path}/likes/me")
+    assert client_of(OTHER).get(path, headers={"If-None-Match": etag}).json()["like_count"] == 1
+    assert edit(path, "May", {"If-Match": etag}).status_code == 200
+
+
+@pytest.mark.full
+def test_one_of_concurrent_edits_with_the_same_etag_wins() -> None:
+    path, etag = write()
+    statuses = []
+
+    def attempt(number: int) -> None:
+        statuses.append(edit(path, f"Edit {number}", {"If-Match": etag}).status_code)
+
+    at_once([partial(attempt, number) for number in range(5)])
+    assert sorted(statuses) == [200, 412, 412, 412, 412]
+
+
+@on_sqlite
+def test_unchanged_or_repeated_edit_succeeds_and_leaves_no_mark() -> None:
+    path, etag = write()
+    unchanged = edit(path, "April", poll=None).json()
+    assert (unchanged["version"], unchanged["modified_at"]) == (1, unchanged["created_at"])
+    first, retry = (edit(path, "May", {"If-Match": etag}, version=1) for _ in range(2))
+    assert (retry.status_code, retry.json()) == (200, first.json())
+    assert len(outbox_events()) == 2
+
+
+def test_retry_of_an_edit_does_not_bring_back_a_replaced_or_erased_text() -> None:
+    path, _ = write()
+    key = {"Idempotency-Key": "one"}
+    assert edit(path, "Spam", key, version=9).status_code == 409  # A refused request does not use up its key.
+    assert edit(path, "Spam", key).json()["content"] == "Spam"
+    edit(path, "May", by=STAFF)
+    assert edit(path, "Spam", key).json()["content"] == "May"
+    client_of(AUTHOR).delete(f"{path}/text")
+    assert edit(path, "Spam", key).json()["content"] == ""
+    assert edit(path, "June", key).json()["errors"][0]["code"] == "reused"
