@@ -155,11 +155,12 @@ def test_repeated_idempotency_key_returns_the_first_result_until_that_is_deleted
     assert [response.status_code for response in created] == [201, 201]
     assert created[0].json() == created[1].json()
     assert (count_and_version(client), len(outbox_events())) == ((1, 1), 1)
-    # With a reply, the deleted comment stays as a tombstone. The key must then create a new comment.
+    # With a reply, the deleted comment stays as a tombstone.
     create(client, created[0].json())
     delete(client, created[0].json())
-    anew = client.post("/v1/comments", VALID_BODY, content_type="application/json", headers=headers)
-    assert (anew.status_code, anew.json()["deleted"]) == (201, False)
+    retry = client.post("/v1/comments", VALID_BODY, content_type="application/json", headers=headers)
+    assert (retry.status_code, retry.json()["errors"][0]["code"]) == (409, "deleted")
+    assert count_and_version(client) == (1, 3)
 
 
 def test_unknown_parent_or_one_of_another_article_gets_a_409(client: Client) -> None:
@@ -296,11 +297,11 @@ def test_comment_counts_of_several_articles_come_in_the_requested_order(client: 
     assert found[2]["last_comment_at"] is None
 
 
-def test_last_comment_at_counts_deleted_comments_too(client: Client) -> None:
-    create(client)
+def test_last_comment_at_leaves_out_deleted_comments(client: Client) -> None:
+    first = create(client)
     last = create(client)
     delete(client, last)
-    assert get(client, f"/v1/comment-counts?ids={ARTICLE}")["items"][0]["last_comment_at"] == last["created_at"]
+    assert get(client, f"/v1/comment-counts?ids={ARTICLE}")["items"][0]["last_comment_at"] == first["created_at"]
 
 
 @pytest.mark.parametrize("path", ["comment-counts", "comments/states"])
@@ -384,7 +385,7 @@ def test_a_deleted_parent_stays_as_a_tombstone_until_its_last_child_goes(client:
     parent = create(client)
     first, second = create(client, parent), create(client, parent)
     delete(client, parent)
-    tombstone = parent | {"content": "", "deleted": True}
+    tombstone = parent | {"content": "", "deleted": True, "writer_id": "8999999999999999999"}
     assert get(client, f"/v1/comments/{parent['id']}") == tombstone
     assert listed_comments(client) == [tombstone, first, second]
     assert count_and_version(client) == (2, 4)

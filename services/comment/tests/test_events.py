@@ -31,6 +31,7 @@ def test_event_data_has_ids_as_strings_and_times_in_utc() -> None:
         "created_at": "2026-03-01T00:05:00.250Z",
         "comment_count": 2,
         "comment_version": 9,
+        "last_comment_at": None,
     }
     assert events.created(PARENT, THREAD).data["parent_id"] is None
     assert events.deleted(PARENT, THREAD).data == {
@@ -38,4 +39,5 @@ def test_event_data_has_ids_as_strings_and_times_in_utc() -> None:
         "article_id": "7",
         "comment_count": 2,
         "comment_version": 9,
+        "last_comment_at": None,
     }

@@ -37,7 +37,8 @@ NOT_EXPORTED: set[str] = set()
 NOT_IMPORTED: set[str] = set()
 NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
 IN_THE_LOG = {"reason"}  # The moderation log stores it.
-NOT_STORED = {"comment_id", "depth", "comment_count", "comment_version"}  # These are derived, or belong to the thread.
+# These are derived, or belong to the thread.
+NOT_STORED = {"comment_id", "depth", "comment_count", "comment_version", "last_comment_at"}
 EXAMPLES: dict[str, Any] = {}  # A valid value for each field whose type alone does not suggest one.
 
 HERE = "in services/comment/tests/test_fields.py"
@@ -149,7 +150,7 @@ def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
     fields = {name: field for name, field in comments.CommentCreateInput().fields.items() if name not in NOT_COMPARED}
     ignored = field_decisions.not_compared(fields, client_of(5), "/v1/comments", {"article_id": "1", **TEXTS}, EXAMPLES)
     assert not ignored, (
-        f"A repeated Idempotency-Key returns the first comment although {ignored} differs. Add it to payload in "
+        f"A repeated Idempotency-Key returns the first comment although {ignored} differs. Add it to _payload in "
         f"services/comment/src/comment/services.py, or to NOT_COMPARED {HERE}."
     )
 

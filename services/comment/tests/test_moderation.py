@@ -219,3 +219,62 @@ def test_a_correction_is_logged_and_marked_until_the_author_changes_the_comment(
     assert outbox_events()[-2].data["edited_by_staff"]
     assert not is_marked_after(WRITER, "third")
     assert outbox_events()[-1].type == "comment.updated"
+
+
+@on_sqlite
+@pytest.mark.parametrize("decision", [{"locked": True}, {"hidden_reason": "spam"}])
+def test_retry_returns_the_saved_comment_after_its_article_was_closed(others: BoardServices, decision: dict[str, Any]) -> None:
+    def post(key: str, by: Caller = WRITER) -> Any:
+        return client(by).post("/v1/comments", {"article_id": "5", "content": "secret"}, JSON, headers={"Idempotency-Key": key})
+
+    saved = post("one").json()
+    others.now.articles["5"] |= decision
+    retry = post("one")
+    assert (retry.status_code, retry.json()) == (201, saved)
+    assert (post("two").status_code, post("one", OTHER).status_code, Comment.objects.count()) == (403, 403, 1)
+
+
+@on_sqlite
+def test_neither_an_old_etag_nor_a_retry_undoes_a_correction() -> None:
+    comment_id = write().json()["id"]
+    path = f"/v1/comments/{comment_id}"
+    patch = partial(client(WRITER).patch, path, {"content": "spam"}, JSON)
+    first_etag = Client().get(path)["ETag"]
+    write(OTHER, parent_id=comment_id)
+    old_etag = patch(headers={"If-Match": first_etag, "Idempotency-Key": "one"})["ETag"]
+    corrected = edit(STAFF, comment_id)
+    assert patch(headers={"If-Match": old_etag}).status_code == 412
+    assert client(WRITER).delete(path, headers={"If-Match": old_etag}).status_code == 412
+    assert patch(headers={"Idempotency-Key": "one"}).json() == corrected.json()
+    assert client(WRITER).delete(path, headers={"If-Match": corrected["ETag"]}).status_code == 204
+
+
+@on_sqlite
+def test_deleted_comment_with_a_reply_has_no_writer() -> None:
+    comment_id = write().json()["id"]
+    write(OTHER, parent_id=comment_id)
+    client(STAFF).delete(f"/v1/comments/{comment_id}")
+    thread = Client().get("/v1/comments?article_id=5").json()["items"]
+    assert [comment["writer_id"] for comment in thread] == ["8999999999999999999", str(OTHER.id)]
+    assert Client().get(f"/v1/comments/{comment_id}").json() == thread[0]
+
+
+def test_last_activity_follows_hiding_restoring_and_deleting() -> None:
+    def last_comment_at() -> str | None:
+        stored = Client().get("/v1/articles/5/comment-count").json()["last_comment_at"]
+        changes = [event.data for event in outbox_events() if "comment_version" in event.data]
+        assert changes[-1]["last_comment_at"] == stored
+        return stored
+
+    old_id, old_time = write(OTHER).json()["id"], "2026-01-02T03:04:05.000Z"
+    Comment.objects.update(created_at=old_time)
+    spam = write().json()
+    client(STAFF).put(f"/v1/comments/{spam['id']}/hidden", {"reason": "광고"}, JSON)
+    assert last_comment_at() == old_time
+    client(STAFF).delete(f"/v1/comments/{spam['id']}/hidden")
+    assert last_comment_at() == spam["created_at"]
+    write()
+    client(STAFF).delete(f"/v1/writers/{WRITER.id}/comments")
+    assert last_comment_at() == old_time
+    client(STAFF).delete(f"/v1/comments/{old_id}")
+    assert last_comment_at() is None

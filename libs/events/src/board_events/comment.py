@@ -28,7 +28,13 @@ class Thread(TypedDict):
     comment_version: Version
 
 
-class Created(Thread, CommentTexts):
+class Changed(Thread):
+    """The state of an article's comments after a change of one of them."""
+
+    last_comment_at: NotRequired[Time | None]  # The time of the newest visible comment. Events of older releases lack it.
+
+
+class Created(Changed, CommentTexts):
     """A new comment, or one that staff have restored."""
 
     comment_id: Id
@@ -38,7 +44,7 @@ class Created(Thread, CommentTexts):
     edited_by_staff: NotRequired[bool]  # True if the last edit was not by its author.
 
 
-class Updated(Thread, CommentTexts):
+class Updated(Changed, CommentTexts):
     """An edited comment."""
 
     comment_id: Id
@@ -46,14 +52,14 @@ class Updated(Thread, CommentTexts):
     edited_by_staff: NotRequired[bool]
 
 
-class Deleted(Thread):
+class Deleted(Changed):
     """A comment that was deleted or hidden."""
 
     comment_id: Id
 
 
 class Counted(Thread):
-    """The number of an article's comments, and the time of the latest one."""
+    """The number of an article's comments, and the time of the newest visible one."""
 
     last_comment_at: Time | None
 

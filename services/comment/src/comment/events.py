@@ -26,6 +26,7 @@ def created(comment: Comment, thread: Thread) -> NewEvent:
         "created_at": format_time(comment.created_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
+        "last_comment_at": _last_comment_at(thread),
     }
     if comment.edited_by_staff:
         data["edited_by_staff"] = True
@@ -44,6 +45,7 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
         "modified_at": format_time(comment.modified_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
+        "last_comment_at": _last_comment_at(thread),
     }
     if comment.edited_by_staff:
         data["edited_by_staff"] = True
@@ -57,6 +59,7 @@ def deleted(comment: Comment, thread: Thread) -> NewEvent:
         "article_id": str(comment.article_id),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
+        "last_comment_at": _last_comment_at(thread),
     }
     return _event(types.DELETED, thread, data)
 
@@ -66,9 +69,13 @@ def counted(thread: Thread) -> NewEvent:
         "article_id": str(thread.article_id),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
-        "last_comment_at": format_time(thread.last_comment_at) if thread.last_comment_at is not None else None,
+        "last_comment_at": _last_comment_at(thread),
     }
     return _event(types.COUNTED, thread, data)
+
+
+def _last_comment_at(thread: Thread) -> str | None:
+    return format_time(thread.last_comment_at) if thread.last_comment_at is not None else None
 
 
 def _event(event_type: str, thread: Thread, data: types.Thread) -> NewEvent:

@@ -21,7 +21,7 @@ class Thread(models.Model):
     article_id = models.BigIntegerField(primary_key=True)
     comment_count = models.PositiveBigIntegerField(default=0)
     comment_version = models.PositiveBigIntegerField(default=0)
-    last_comment_at = models.DateTimeField(null=True)  # The time of the newest comment, even if it has been deleted.
+    last_comment_at = models.DateTimeField(null=True)  # The time of the newest comment that is neither deleted nor hidden.
 
     class Meta:
         db_table = "thread"
@@ -64,7 +64,10 @@ class Comment(models.Model):
         constraints = [  # noqa: RUF012 - Django's own shape
             models.UniqueConstraint(fields=["article_id", "path"], name="comment_thread_order")
         ]
-        indexes = [models.Index(fields=["writer_id", "-id"], name="comment_writer")]  # noqa: RUF012
+        indexes = [  # noqa: RUF012
+            models.Index(fields=["writer_id", "-id"], name="comment_writer"),
+            models.Index(fields=["article_id", "created_at"], name="comment_thread_time"),
+        ]
 
     @property
     def depth(self) -> int:

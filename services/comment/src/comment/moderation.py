@@ -12,7 +12,7 @@ from servicekit.rest.identity import Caller
 from comment import events
 from comment.models import Comment
 from comment.selectors import require_all_of
-from comment.services import comment_for_update, decision_record, erase, thread_for_update
+from comment.services import comment_for_update, decision_record, erase, thread_for_update, uncount
 
 BATCH = 50  # How many comments one transaction removes. It is small, because other writers wait for that transaction's locks.
 
@@ -37,7 +37,7 @@ def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> C
             elif was_hidden:
                 thread.change()  # Only the reason has changed, so the count stays.
             else:
-                thread.shrink()
+                uncount(comment, thread)
             thread.save()
             publish(events.deleted(comment, thread) if hidden else events.created(comment, thread), time=now())
             decision.article_id = comment.article_id

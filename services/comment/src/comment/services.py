@@ -7,8 +7,9 @@ from board_rules.posting import limits
 from django.core.exceptions import PermissionDenied
 from servicekit.ids import is_imported
 from servicekit.ids.generator import next_id
-from servicekit.outbox.idempotency import claim
+from servicekit.outbox.idempotency import claim, claim_edit, find_earlier
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
@@ -36,11 +37,12 @@ def comment_create(
 ) -> Comment:
     """Create a comment or a reply. A repeated `request_key` (the Idempotency-Key) returns the earlier comment instead.
 
-    Raises FieldConflict if the parent cannot be replied to, and Throttled if the caller `by` has reached a posting limit.
+    Raises FieldConflict if the parent cannot be replied to or the earlier comment has been deleted, and Throttled if the caller
+    `by` has reached a posting limit.
     """
     comment_id = next_id()
     with unit_of_work():
-        payload = (article_id, parent_id, content)
+        payload = _payload(article_id, parent_id, content)
         earlier_comment = claim(request_key, caller_id=writer_id, new_id=comment_id, given=payload, find=_find_undeleted)
         if earlier_comment is not None:  # An earlier request with this key has created the comment.
             return earlier_comment
@@ -65,18 +67,42 @@ def comment_create(
     return comment
 
 
-def comment_update(*, comment_id: int, content: str, by: Caller, version: int | None = None, reason: str = "") -> Comment:
-    """Replace the text of a comment. `version` is the version that the caller was editing. An unchanged text is ignored.
+def comment_of_retry(
+    *, article_id: int, parent_id: int | None, content: str, writer_id: int, request_key: str | None
+) -> Comment | None:
+    """Return the comment that `comment_create` has saved for the same arguments, or None if this request is not a retry."""
+    return find_earlier(request_key, caller_id=writer_id, given=_payload(article_id, parent_id, content), find=_find_undeleted)
 
-    If staff change somebody else's comment, `reason` goes into the moderation log. Raises NotFound, PermissionDenied if the
-    caller is neither its author nor staff, and VersionChanged if `version` is not the current one.
+
+def _payload(article_id: int, parent_id: int | None, content: str) -> tuple[object, ...]:
+    """Return the values in which a retry must equal its first request."""
+    return article_id, parent_id, content
+
+
+def comment_update(
+    *,
+    comment_id: int,
+    content: str,
+    by: Caller,
+    version: int | None = None,
+    reason: str = "",
+    if_match: str | None = None,
+    request_key: str | None = None,
+) -> Comment:
+    """Replace the text of a comment. An unchanged text and a repeated `request_key` (the Idempotency-Key) are ignored.
+
+    `version` or the ETag in `if_match` says what the caller was editing. If staff change somebody else's comment, `reason` goes
+    into the moderation log. Raises NotFound, PermissionDenied if the caller is neither its author nor staff, and VersionChanged
+    or PreconditionFailed if the caller was editing another version.
     """
     decision = log.draft("edit", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
         if comment.writer_id != by.id and not by.is_staff:
             raise PermissionDenied("only its author and staff may change a comment")
-        if comment.content != content:
+        is_first_request = claim_edit(request_key, caller_id=by.id, object_id=comment_id, given=(content,))
+        if is_first_request and comment.content != content:
+            etags.require_match(if_match, comment)
             if version is not None and comment.version != version:
                 raise VersionChanged(comment)
             comment.content, comment.modified_at, comment.version = content, now(), comment.version + 1
@@ -91,13 +117,18 @@ def comment_update(*, comment_id: int, content: str, by: Caller, version: int | 
     return comment
 
 
-def comment_delete(*, comment_id: int, by: Caller, reason: str = "") -> None:
-    """Delete a comment, as its author or as staff. Raises NotFound if it is gone, and PermissionDenied for anybody else."""
+def comment_delete(*, comment_id: int, by: Caller, reason: str = "", if_match: str | None = None) -> None:
+    """Delete a comment, as its author or as staff.
+
+    Raises NotFound if it is gone, PermissionDenied for anybody else, and PreconditionFailed if `if_match` has the ETag of another
+    version.
+    """
     decision = log.draft("delete", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
         if comment.writer_id != by.id and not by.is_staff:
             raise PermissionDenied("only its author and staff may delete a comment")
+        etags.require_match(if_match, comment)
         erase(comment, thread)
         if comment.writer_id != by.id:
             decision.article_id = comment.article_id
@@ -118,7 +149,7 @@ def erase(comment: Comment, thread: Thread) -> None:
     if comment.hidden_reason:
         thread.change()  # A hidden comment is not counted, so only the version is raised.
     else:
-        thread.shrink()
+        uncount(comment, thread)
     thread.save()
     event = events.deleted(comment, thread)
     comment.deleted, comment.hidden_reason = True, ""
@@ -127,6 +158,13 @@ def erase(comment: Comment, thread: Thread) -> None:
     comment.save(update_fields=["deleted", "hidden_reason", *COMMENT_TEXTS])
     _remove_placeholders(comment)
     publish(event, time=now())
+
+
+def uncount(comment: Comment, thread: Thread) -> None:
+    """Take a comment that is being deleted or hidden out of the thread's count and last activity. The caller saves `thread`."""
+    thread.shrink()
+    remaining = Comment.objects.filter(article_id=comment.article_id, deleted=False, hidden_reason="").exclude(id=comment.id)
+    thread.last_comment_at = remaining.order_by("-created_at").values_list("created_at", flat=True).first()
 
 
 def _find_undeleted(comment_id: int) -> Comment | None:

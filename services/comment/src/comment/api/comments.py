@@ -21,17 +21,20 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
-from servicekit.rest.fields import IdField, IdInputField, IdsField, TextField, TimeField
+from servicekit.rest import etags
+from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import Conflict, NotFound
 
 from comment import selectors, services
-from comment.articles import Access, ArticleGone, ArticleHidden, articles
+from comment.articles import Access, ArticleGone, ArticleHidden, ArticleLocked, articles
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
 PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"  # A cursor is a comment's path: its ancestors' ids and its own, in hex.
+# The `writer_id` of a deleted comment. No account has this id. Null would break the clients that rely on the field's type.
+NO_WRITER = str(ID_MAX)
 
 
 class CommentOutput(serializers.Serializer[Comment]):
@@ -39,7 +42,7 @@ class CommentOutput(serializers.Serializer[Comment]):
     article_id = IdField()
     parent_id = IdField(allow_null=True)
     content = serializers.SerializerMethodField(help_text="Empty if it is deleted, or hidden from the caller.")
-    writer_id = IdField()
+    writer_id = IdField(help_text=f"A deleted comment has `{NO_WRITER}`, which is nobody's id.")
     created_at = TimeField()
     modified_at = TimeField(allow_null=True, help_text="The time of its last edit; null if it was never edited.")
     edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
@@ -47,6 +50,12 @@ class CommentOutput(serializers.Serializer[Comment]):
     depth = serializers.IntegerField()
     deleted = serializers.BooleanField()
     hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
+
+    def to_representation(self, instance: Comment) -> dict[str, Any]:
+        fields = super().to_representation(instance)
+        if instance.deleted:
+            fields["writer_id"] = NO_WRITER
+        return fields
 
     def get_content(self, comment: Comment) -> str:
         return comment.content if selectors.may_read(comment, self.context.get("reader")) else ""
@@ -72,7 +81,7 @@ class CountOutput(serializers.Serializer[Any]):
     article_id = IdField()
     comment_count = serializers.IntegerField()
     comment_version = serializers.IntegerField()
-    last_comment_at = TimeField(allow_null=True, help_text="The time of the newest comment, even if it has been deleted.")
+    last_comment_at = TimeField(allow_null=True, help_text="The time of the newest comment that is neither deleted nor hidden.")
     withheld = serializers.BooleanField(required=False, help_text="Only in a list, and only when true: the zeros are no counts.")
 
 
@@ -157,19 +166,27 @@ def _accessible_comment(request: Request, comment_id: int, *, to_write: bool = F
 class CommentsView(APIView):
     @extend_schema(
         request=CommentCreateInput,
-        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
+        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER, etags.ETAG],
         responses={201: CommentOutput, **limits.RESPONSES},
     )
     def post(self, request: Request) -> Response:
         """Write a comment, or a reply to the one that `parent_id` names.
 
         404 for an article that never existed, 410 for a deleted one, 403 for a hidden one, and for members also for a locked one.
+        A retry returns the saved comment even if the article has been locked or hidden since.
         """
         fields = CommentCreateInput.read(request)
-        _require_writable(request, fields["article_id"], must_exist=True)
         caller = caller_of(request)
-        comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **fields)
-        return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
+        request_key = idempotency.key_of(request)
+        try:
+            _require_writable(request, fields["article_id"], must_exist=True)
+        except (ArticleLocked, ArticleHidden):
+            comment = services.comment_of_retry(writer_id=caller.id, request_key=request_key, **fields)
+            if comment is None:
+                raise
+        else:
+            comment = services.comment_create(writer_id=caller.id, by=caller, request_key=request_key, **fields)
+        return etags.respond(request, for_caller(request, CommentOutput, comment), status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
     def get(self, request: Request) -> HttpResponseBase:
@@ -216,29 +233,45 @@ class StatesView(APIView):
 class CommentView(APIView):
     """One comment."""
 
-    @extend_schema(responses=CommentOutput)
+    @extend_schema(parameters=[etags.ETAG], responses=CommentOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        return Response(for_caller(request, CommentOutput, _accessible_comment(request, comment_id)))
+        return etags.respond(request, for_caller(request, CommentOutput, _accessible_comment(request, comment_id)))
 
-    @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
+    @extend_schema(
+        request=CommentUpdateInput,
+        parameters=[idempotency.PARAMETER, etags.IF_MATCH, etags.ETAG],
+        responses={200: CommentOutput, **etags.RESPONSES},
+    )
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author and staff. Only an edit of somebody else's is logged, with `reason`.
 
-        409 when `version` is given and is not the present one.
+        409 when `version` is given and is not the present one. A request that changes nothing, such as a retry, gets 200
+        whatever its `version` and `If-Match`.
         """
         fields = CommentUpdateInput.read(request)
         _accessible_comment(request, comment_id, to_write=True)
         try:
-            comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **fields)
+            comment = services.comment_update(
+                comment_id=comment_id,
+                by=caller_of(request),
+                if_match=etags.if_match_of(request),
+                request_key=idempotency.key_of(request),
+                **fields,
+            )
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=for_caller(request, CommentOutput, changed.comment)) from changed
-        return Response(for_caller(request, CommentOutput, comment))
+        return etags.respond(request, for_caller(request, CommentOutput, comment))
 
-    @extend_schema(parameters=[ReasonInput], responses={204: None})
+    @extend_schema(parameters=[ReasonInput, etags.IF_MATCH], responses={204: None, **etags.RESPONSES})
     def delete(self, request: Request, comment_id: int) -> Response:
         """Delete a comment. For its author and staff, even if the article is deleted, hidden or locked."""
         try:
-            services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
+            services.comment_delete(
+                comment_id=comment_id,
+                by=caller_of(request),
+                if_match=etags.if_match_of(request),
+                **query_of(request, ReasonInput),
+            )
         except PermissionDenied:
             # A 403 would confirm that a private comment exists, so this check raises NotFound instead. Otherwise the 403 stands.
             with suppress(ArticleGone, ArticleHidden):
