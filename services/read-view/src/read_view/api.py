@@ -19,6 +19,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest import etags
 from servicekit.rest.fields import ID, IdField, IdsField
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
@@ -64,7 +65,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     like_version = serializers.IntegerField()
     comment_count = serializers.IntegerField()
     comment_version = serializers.IntegerField()
-    last_comment_at = serializers.CharField(allow_null=True, help_text="The time of the newest comment, even if it is deleted.")
+    last_comment_at = serializers.CharField(allow_null=True, help_text="The time of the newest visible comment.")
     event = EventOutput(allow_null=True, help_text="The last event about the article; null if there was none.")
 
 
@@ -179,7 +180,7 @@ def _page(request: Request, query: Mapping[str, Any]) -> results.Page:
 class ArticleView(ReadingView):
     """One article with its counts."""
 
-    @extend_schema(parameters=[ArticleQuery], responses=ArticleOutput)
+    @extend_schema(parameters=[ArticleQuery, etags.ETAG], responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> HttpResponse:
         versions = query_of(request, ArticleQuery)
         # DRF has already refused an invalid token. A valid one is passed on to the article service.
@@ -206,7 +207,10 @@ def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResp
     DRF's renderer and Django's ConditionalGetMiddleware would do the same, but cost as much as reading the projection.
     """
     content = msgspec.json.encode(result.body)
-    tag = f'"{hashlib.md5(content, usedforsecurity=False).hexdigest()}"'
+    if "version" in result.body:  # It is one article, whose ETag the article service accepts in `If-Match`.
+        tag = etags.etag_of(result.body, content)
+    else:
+        tag = f'"{hashlib.md5(content, usedforsecurity=False).hexdigest()}"'
     if tag in request.META.get("HTTP_IF_NONE_MATCH", ""):
         response: HttpResponse = HttpResponseNotModified()
     else:

@@ -13,7 +13,6 @@ from servicekit.envelope import Envelope
 
 from read_view.documents import Account, Content, Document
 from read_view.projection import (
-    LAST_COMMENT,
     SHAPE,
     TEXT,
     change,
@@ -21,9 +20,9 @@ from read_view.projection import (
     live_update,
     take,
     take_article,
-    take_comments,
     take_likes,
     take_moderation,
+    take_thread,
     version,
     without,
 )
@@ -63,22 +62,18 @@ def liked(document: Document, event: Envelope[article.Likes]) -> Document:
 
 @group.handles(comment.CREATED)
 def comment_created(document: Document, event: Envelope[comment.Created]) -> Document:
-    return take_comments(document, event.data["comment_count"], event.data["comment_version"], event.data["created_at"])
+    return take_thread(document, event.data)
 
 
 @group.handles(comment.UPDATED)
 @group.handles(comment.DELETED)
 def comment_changed(document: Document, event: Envelope[comment.Thread]) -> Document:
-    return take_comments(document, event.data["comment_count"], event.data["comment_version"], written_at=None)
+    return take_thread(document, event.data)
 
 
 @group.handles(comment.COUNTED)
 def comments_counted(document: Document, event: Envelope[comment.Counted]) -> Document:
-    """Merge a republished count. It may move the last comment's time back, because a restored database can lack that comment."""
-    data = event.data
-    if data["comment_version"] < version(document.get("comments")):
-        return document
-    return take_comments(without(document, LAST_COMMENT), data["comment_count"], data["comment_version"], data["last_comment_at"])
+    return take_thread(document, event.data)
 
 
 @group.handles(user.CREATED)

@@ -62,7 +62,7 @@ class Document(TypedDict, total=False):
     writer: Writer  # A tombstone has no writer, and the article must still leave its writer's list.
     likes: Counter
     comments: Counter
-    last_comment: Part  # Its version is the newest comment's time in milliseconds, so the highest version is the latest time.
+    last_comment: Part  # Its version is the time of the newest visible comment, in milliseconds.
     moderation: Moderation  # An article that never was locked or pinned has none.
     account: Account
 

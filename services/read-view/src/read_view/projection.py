@@ -1,6 +1,6 @@
 """Pure functions that merge events and responses into read-view's `documents`, and that build lists and responses from those.
 
-A part of a document is replaced only by a higher version (`take`; `take_article` and `consumers.comments_counted` explain their
+A part of a document is replaced only by a higher version (`take`; `take_article` and `take_thread` explain their
 exceptions). So an event may come twice, a comment may come before its article, and a response of the article service may overtake
 an event. A deletion leaves a part with its version (a tombstone), so an older event cannot bring the article back.
 
@@ -106,6 +106,19 @@ def take_comments(document: Document | None, count: int, version: int, written_a
     return take(result, LAST_COMMENT, Part(version=_ms(written_at))) if written_at is not None else result
 
 
+def take_thread(document: Document, thread: Mapping[str, Any]) -> Document:
+    """Merge the count and the time of the newest comment, from an event or a response of the comment service.
+
+    The time moves back when that comment is deleted or hidden, or when a restored database lacks it.
+    """
+    count, thread_version = thread["comment_count"], thread["comment_version"]
+    if "last_comment_at" not in thread:  # It is from an older release, where only a new comment has a time.
+        return take_comments(document, count, thread_version, thread.get("created_at"))
+    if thread_version < version(document.get("comments")):
+        return document
+    return take_comments(without(document, LAST_COMMENT), count, thread_version, thread["last_comment_at"])
+
+
 def _ms(time: str) -> int:
     return round(datetime.fromisoformat(time).timestamp() * 1000)
 
@@ -116,12 +129,7 @@ def take_responses(document: Document | None, article: dict[str, Any], comments:
     result = take_article(document, post["id"], post)
     result = take_likes(result, post["like_count"], post["like_version"])
     result = take_moderation(result, post)
-    return _take_thread(result, comments) if comments is not None else result
-
-
-def _take_thread(document: Document, comments: dict[str, Any]) -> Document:
-    # During an upgrade, an older comment service does not send `last_comment_at`.
-    return take_comments(document, comments["comment_count"], comments["comment_version"], comments.get("last_comment_at"))
+    return take_thread(result, comments) if comments is not None else result
 
 
 def expected(document: Document | None, answers: OwnerResponses) -> Document:
@@ -131,7 +139,7 @@ def expected(document: Document | None, answers: OwnerResponses) -> Document:
     assert comments is not None, "the comment service has a count for every id"
     # The comment service withholds the count of a deleted or hidden article, so that count stays as its events left it.
     stored_thread = cast("Document", {name: stored[name] for name in THREAD if name in stored})
-    thread = stored_thread if comments.get("withheld") else _take_thread({}, comments)
+    thread = stored_thread if comments.get("withheld") else take_thread({}, comments)
     if article is not None:
         result = take_responses(thread, article, None)
         # If the stored text was pruned, leave the text out, so that the repair does not bring it back.
