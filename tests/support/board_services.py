@@ -125,6 +125,7 @@ class BoardServices:
         self.batch = 100
         # The error code with which votes are refused.
         self.vote_refusal = ""
+        self.deletion_policy: Json = {"keeps_comments": False}
         self.asked: list[tuple[str, str, str]] = []
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
         self._last_id = 1000
@@ -229,6 +230,9 @@ class BoardServices:
         if asked.method != "GET" and asked.caller is None:
             raise Refusal(401, "not_authenticated")
         with self._lock:
+            if asked.path == "/v1/deletion-policy":
+                self.deletion_policy |= asked.body
+                return self.deletion_policy
             if asked.path == "/v1/decisions":
                 found = [
                     decision
@@ -337,7 +341,7 @@ class BoardServices:
         alive = [comment for comment in state.comments.get(article["id"], []) if not comment["deleted"]]
         version = state.comment_versions.get(article["id"], 0)
         event = None if article["id"] in state.asked_for else {"topic": "article-topic", "partition": 1, "offset": 4211}
-        last = max((comment["created_at"] for comment in state.comments.get(article["id"], [])), default=None)
+        last = max((comment["created_at"] for comment in alive if not comment["hidden_reason"]), default=None)
         thread = {"comment_count": len(alive), "comment_version": version, "last_comment_at": last}
         return article | thread | {"writer_name": None, "event": event}
 
@@ -510,6 +514,8 @@ class BoardServices:
         if body != asked.body:
             errors = [{"field": "Idempotency-Key", "problem": "used with another body", "code": "reused"}]
             raise Refusal(409, "conflict", errors=errors)
+        if made.get("deleted") or made["id"] in self.now.deleted:
+            raise Refusal(409, "conflict", errors=[{"field": "Idempotency-Key", "problem": "it was deleted", "code": "deleted"}])
         return made
 
     def _like(self, article: Json, user_id: str, method: str) -> Json:

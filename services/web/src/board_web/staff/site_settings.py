@@ -14,6 +14,7 @@ from board_web.moderation.views import boards, reading, site
 from board_web.site import mode
 from board_web.site.current import current
 from board_web.site.models import Mode
+from board_web.staff import deletion_policy
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
@@ -49,6 +50,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     context = {
         "site_form": site_form,
         "access_form": reading.AccessForm(),
+        "deletion_form": deletion_policy.stored_form(),
         "mode_variable": mode.fixed_mode() and f"BOARD_MODE={mode.fixed_mode()}",
         **boards.list_context(),
     }
