@@ -162,6 +162,8 @@ def test_rest_api_uploads_lists_validates_and_deletes_files(api: Client, setting
     assert (files["items"], pictures["items"], pictures["used_bytes"]) == ([attachment], [], len(PDF))
     assert api.get(attachment["url"]).getvalue() == PDF and Client().get(attachment["url"]).status_code == 404
     assert [api.delete(f"/v1/{kind}/{attachment['id']}").status_code for kind in ("pictures", "files")] == [404, 204]
+    retry = upload(api, **{"Idempotency-Key": "k"})
+    assert (retry.status_code, retry.json()["code"]) == (409, "deleted")
     assert not stored()
 
 

@@ -59,6 +59,12 @@ class Refused(Exception):
         """The names of the fields that the service rejected."""
         return {error.get("field", "") for error in self.problem.get("errors", [])}
 
+    @property
+    def is_retry_of_deleted(self) -> bool:
+        """Whether the request repeats one whose post or comment has been deleted since."""
+        errors = self.problem.get("errors", [])
+        return any(error.get("field") == IDEMPOTENCY_HEADER and error.get("code") == "deleted" for error in errors)
+
 
 @dataclass(frozen=True)
 class Response:

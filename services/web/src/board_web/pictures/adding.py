@@ -27,7 +27,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_MEDIA_TYPES, ID_LENGTH
-from board_web.pictures import converting, file_names, removing
+from board_web.pictures import converting, file_names, removing, retries
 from board_web.pictures.models import COUNTED_BYTES_MIN, Picture
 from board_web.pictures.refusals import NotTaken
 from board_web.uploads import operations
@@ -43,6 +43,7 @@ def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None
     kind, picture_id = converting.kind_of(upload.file), _id_for(owner, upload, key)
     if (known := Picture.objects.filter(id=picture_id).first()) is not None:
         return known
+    retries.require_not_deleted(owner.id, picture_id)
     with _within_limits(owner), converting.converted(upload.file, kind, owner.id) as made:
         picture = Picture(id=picture_id, owner=owner, width=made.size[0], height=made.size[1], ending=made.ending)
         # The scaled-down version for pages, and the full one. A small picture has one path for both, so the full one wins.
@@ -62,6 +63,7 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
     file_id = _id_for(owner, upload, key and f"{key}/{name}")
     if (known := Picture.objects.filter(id=file_id).first()) is not None:
         return known
+    retries.require_not_deleted(owner.id, file_id)
     with _within_limits(owner):
         attachment = Picture(id=file_id, owner=owner, width=0, height=0, ending=extension, name=name)
         return _store(attachment, {attachment.address.path: File(upload.file, "attachment")})

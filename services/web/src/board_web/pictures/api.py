@@ -22,14 +22,17 @@ from servicekit.rest.problems import IDEMPOTENCY_HEADER, BadInput, NotFound
 from board_web import picture_sizes
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
-from board_web.pictures import adding, receiving, removing
+from board_web.pictures import adding, receiving, removing, retries
 from board_web.pictures.models import NAME_MAX, Picture
 from board_web.pictures.refusals import NotTaken
 
 DEFAULT_ALT = "Picture"
 PICTURES, ATTACHMENTS = Q(name=""), ~Q(name="")  # Both are `Picture` rows, and only attachments have a name.
 KEY = OpenApiParameter(
-    IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is stored once."
+    IDEMPOTENCY_HEADER,
+    str,
+    OpenApiParameter.HEADER,
+    description="The same file with the same key is stored once. For a day after its deletion, it gets 409.",
 )
 # The allowed extensions, spelled like `[pP][dD][fF]`, because a JSON Schema pattern has no flag that ignores case.
 _EXTENSIONS = re.sub("[a-z]", lambda letter: f"[{letter[0]}{letter[0].upper()}]", "|".join(picture_addresses.FILE_MEDIA_TYPES))
@@ -168,7 +171,7 @@ class PictureView(APIView):
     @extend_schema(responses={204: None})
     def delete(self, request: Request, picture_id: str) -> Response:
         """Remove a picture's files at once. Texts that have it show its alternative text."""
-        removing.remove(_own(request, picture_id))
+        _delete(_own(request, picture_id))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
@@ -209,7 +212,7 @@ class FileView(APIView):
     @extend_schema(responses={204: None})
     def delete(self, request: Request, file_id: str) -> Response:
         """Remove an attachment at once. Links to it then lead to 404."""
-        removing.remove(_own(request, file_id, ATTACHMENTS))
+        _delete(_own(request, file_id, ATTACHMENTS))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
@@ -226,6 +229,11 @@ def _owner(request: Request) -> User:
     if owner is None:
         raise NotFound("the token's owner has no account")
     return owner
+
+
+def _delete(upload: Picture) -> None:
+    retries.note_deleted(upload)
+    removing.remove(upload)
 
 
 def _own(request: Request, picture_id: str, kind: Q = PICTURES) -> Picture:

@@ -13,6 +13,7 @@ from board_web.markup.picture_addresses import FILE_MEDIA_TYPES
 STATUSES = {
     "too_large": HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     "over_quota": HTTPStatus.CONFLICT,
+    "deleted": HTTPStatus.CONFLICT,
     "too_often": HTTPStatus.TOO_MANY_REQUESTS,
     "busy": HTTPStatus.SERVICE_UNAVAILABLE,
     "not_stored": HTTPStatus.SERVICE_UNAVAILABLE,
@@ -43,6 +44,7 @@ def _reason(code: str) -> str:
             "Your pictures and files may take %(quota)d MB, and there is no room for this one. "
             "Remove some from your posts or comments. Those that you never posted are removed after two days."
         ),
+        "deleted": _("You have deleted this file since you first sent it. To add it again, start a new upload."),
         "too_often": _("You have sent a lot of files in a short time. Please try again in an hour."),
         "busy": _("The board is busy with other pictures. Please try again in a moment."),
         "not_stored": _("Pictures and files cannot be stored right now. Please try again later, or tell the staff."),

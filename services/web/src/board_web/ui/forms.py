@@ -1,5 +1,6 @@
 """The base form, which can show another service's errors, and the fields and forms that several apps share."""
 
+import uuid
 from typing import Any
 
 from board_rules.decisions.models import REASON_MAX
@@ -53,6 +54,11 @@ class Form(forms.Form):
             self.retry_after = refusal.retry_after
             text = gettext("You have posted a lot in a short time. Your text has been kept; you can post it in %(time)s.")
             self.add_error(None, text % {"time": _waiting_time(refusal.retry_after)})
+            return
+        if refusal.is_retry_of_deleted:
+            # With a new idempotency key, the form's button posts the text, while reloading the page does not.
+            self.data = dict(self.data.items()) | {"key": str(uuid.uuid4())}
+            self.add_error(None, gettext("You already posted this text, and it has been deleted. Send it again to post it anew."))
             return
         errors = refusal.problem.get("errors") or [{"code": refusal.problem.get("code", "")}]
         for error in errors:

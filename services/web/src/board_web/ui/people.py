@@ -37,6 +37,8 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
         item["by_imported_author"] = bool(name) and not item["has_page"]
         if name == selectors.LEFT:  # The account was deleted.
             _blank_out(item)
+        elif item.get("deleted"):  # The `writer_id` of a deleted comment is a placeholder.
+            item["writer"] = _("unknown author")
         elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):
             item |= {"title": _("Post deleted by its author"), "is_emptied": True, "modified_at": item.get("created_at")}
 

@@ -6,6 +6,7 @@ for the first page). `board` is the client of the other services, and `Composer`
 
 import re
 from contextlib import suppress
+from functools import partial
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 
@@ -138,12 +139,9 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     attach(request, user, form)  # Stores the uploaded files, and appends their Markdown to the text.
     composer = Composer(request, user, form, audiences.of_post(article_id))
     if composer.may_publish:
-        content, key = form.cleaned_data["content"], form.cleaned_data["key"]
-        # The session (`OwnWrites`) remembers the last comment. A repeat gets the same idempotency key, so that it is posted once.
-        key = OwnWrites(request.session).comment_key([article_id, parent_id, content], key)
         _require_article(article_id, user)
         try:
-            comment = board.comment_write(user, article_id=article_id, parent_id=parent_id, content=content, key=key)
+            comment = _write_once(request, user, form, article_id, parent_id)
         except (Refused, Unavailable) as error:
             if isinstance(error, Refused) and is_about_the_post(error):  # It is deleted, hidden or locked: show an error page.
                 raise
@@ -156,6 +154,23 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             note_posted(user, form)  # Marks the text's pictures as in use.
             return see_other(reverse("pages:comment", args=[comment["id"]]))
     return composer.page("pages/reply.html", form, parent_id=parent_id, article_id=article_id)
+
+
+def _write_once(request: HttpRequest, user: User, form: CommentForm, article_id: int, parent_id: str | None) -> Comment:
+    """Post the form's comment, unless it repeats the session's last one. Raises Refused or Unavailable."""
+    content, form_key = form.cleaned_data["content"], form.cleaned_data["key"]
+    send = partial(board.comment_write, user, article_id=article_id, parent_id=parent_id, content=content)
+    own_writes = OwnWrites(request.session)
+    values = [article_id, parent_id, content]
+    key = own_writes.comment_key(values, form_key)
+    try:
+        return send(key=key)
+    except Refused as refusal:
+        if key == form_key or not refusal.is_retry_of_deleted:
+            raise
+    # The last comment has been deleted, and this is another form, so the member has written the same words on purpose.
+    own_writes.comment_edited()  # Forgets the last comment's idempotency key.
+    return send(key=own_writes.comment_key(values, form_key))
 
 
 def _require_article(article_id: int, user: User) -> None:
@@ -243,6 +258,8 @@ def _audience_of_comment(comment_id: int, user: User) -> str | None:
 def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """Delete a comment after confirmation, and redirect to a notice in its former place in the thread."""
     comment = board.comment(comment_id, user)
+    if comment["deleted"]:
+        raise Http404
     is_mine = comment["writer_id"] == str(user.id)
     if not user.is_staff and not is_mine:
         raise PermissionDenied
