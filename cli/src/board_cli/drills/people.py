@@ -12,6 +12,7 @@ from board_cli.waiting import Reminder, StallTimeout, attempts
 # The slug, Korean name and English name of the drills' own board. Their posts (articles, in the API) are deleted at the end.
 BOARD = ("drills", "훈련", "Drills")
 NAMES = ("drill", *(f"drill-{number}" for number in range(2, 9)))
+_EMPTIED_TITLE = "[deleted]"
 TITLE = "drill"
 POLL_SECONDS = 0.02
 DELETE_SECONDS = 30.0  # The cleanup gives up after this time without a deletion.
@@ -72,7 +73,8 @@ class People:
 
     def _list_posts(self) -> list[Json]:
         found = self.board.pages("article", "articles", board_id=self.board_id)
-        posts = [post for post in found if post["writer_id"] in self._tokens]
+        # On a site that keeps the comments of others, deleting a post may only empty it, however often that is repeated.
+        posts = [post for post in found if post["writer_id"] in self._tokens and post.get("title") != _EMPTIED_TITLE]
         self.remaining = len(posts)
         return posts
 
