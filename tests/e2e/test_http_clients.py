@@ -138,7 +138,7 @@ def read_with_head_and_conditions(client: Client, paths: list[str]) -> None:
     assert [(int(head.length), head.etag, head.body) for head in heads] == [(len(got.body), got.etag, b"") for got in whole]
 
     tagged = {path: response.etag for path, response in zip(paths, whole, strict=True) if response.etag}
-    assert len(tagged) == len(paths) - 1, "only the post has no ETag"
+    assert len(tagged) == len(paths)
     conditions = [client.request(method, path, etag=etag) for method in ("GET", "HEAD") for path, etag in tagged.items()]
     assert {(response.length, response.body) for response in client.expect(304, conditions)} == {("", b"")}
 
@@ -165,6 +165,29 @@ def test_a_client_uses_the_board(client: Client, own_board: EmbeddedBoard, accou
     deletions = [f"/v1/pictures/{picture['id']}", *(f"/v1/articles/{post_id}" for post_id in post_ids)]
     deleted = client.expect(204, [client.request("DELETE", path) for path in deletions])
     assert {(response.length, response.body) for response in deleted} == {("", b"")}
+
+
+def test_if_match_takes_the_etag_of_read_view_despite_a_like_and_a_comment(
+    address: Address, own_board: EmbeddedBoard, board_id: str
+) -> None:
+    post_id = own_board.post(board_id=board_id)["id"]
+    path = f"/v1/articles/{post_id}"
+
+    def send(method: str, path: str, conditions: dict[str, str], body: Any = None) -> requests.Response:
+        headers = {"Authorization": f"Bearer {own_board.person(AUTHOR)[1]}", **conditions}
+        verify = str(address.authority) if address.authority else True
+        return requests.request(
+            method, address.url + path, json=body, headers=headers, verify=verify, timeout=ANSWER_TIMEOUT_SECONDS
+        )
+
+    etag = send("GET", f"/read-view{path}", {}).headers["ETag"]
+    own_board.like(post_id, AUTHOR)
+    own_board.comment(post_id)
+    edited = send("PATCH", path, {"If-Match": etag}, {"content": "May"})
+    assert edited.status_code == 200
+    assert send("PATCH", path, {"If-Match": etag}, {"content": "June"}).status_code == 412
+    assert send("DELETE", path, {"If-Match": etag}).status_code == 412
+    assert send("DELETE", path, {"If-Match": edited.headers["ETag"]}).status_code == 204
 
 
 def test_a_form_keeps_its_fields_with_an_offer_of_http2(own_board: EmbeddedBoard, account: dict[str, str]) -> None:

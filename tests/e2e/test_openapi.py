@@ -29,13 +29,20 @@ SEED = 9
 EXAMPLES_PER_OPERATION = 5
 # Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
 WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
+# Schemathesis's default list, and 412: an ETag that it makes up for If-Match is valid, but matches nothing.
+CONFIGURATION = """
+[checks.positive_data_acceptance]
+expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "412", "429", "5xx"]
+"""
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(Path(__file__).parents[1] / "support")}
 
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Where Schemathesis keeps its findings, and tables of Unicode that take seconds to compute."""
-    return tmp_path_factory.mktemp("schemathesis")
+    path = tmp_path_factory.mktemp("schemathesis")
+    (path / "schemathesis.toml").write_text(CONFIGURATION, encoding="utf-8")
+    return path
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -62,6 +69,7 @@ def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
     if name == "article":
         staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
         assert own_board.ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).ok
+        assert own_board.ask("article", "PUT", "deletion-policy", {"keeps_comments": False}, headers=staff).ok
         for board_id, reading in own_board.made("article", "GET", "reading")["boards"].items():
             if reading != "everybody":
                 assert own_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok

@@ -186,8 +186,8 @@ class Post(Text):
 
     @property
     def active_at(self) -> int:
-        """Ids grow with time. A deleted comment counts too."""
-        return max(int(text.id) for text in (self, *self.comments))
+        """Ids grow with time."""
+        return max(int(text.id) for text in (self, *self.shown_comments))
 
     def empty(self) -> None:
         self.is_pinned &= not self.content
@@ -232,6 +232,8 @@ class Club:
     """The state of the whole site."""
 
     site: str = EVERYBODY
+    # Whether a writer's deletion through the REST API keeps the comments of others, as the pages do.
+    keeps_comments: bool = False
     # Empty until staff choose one.
     name: str = ""
     zone: str = ZONE

@@ -307,10 +307,19 @@ class Steps:
         post = self._post(pick)
         person, is_allowed = self._actor(pick, lambda person: self.club.is_writer_or_staff(person, post))
         on_page = self._delete(post, person, pick, is_allowed=is_allowed)
-        if is_allowed and on_page and person is post.writer:
+        if is_allowed and (on_page or self.club.keeps_comments) and person is post.writer:
             self._withdrawn(post)
         elif is_allowed:
             post.is_deleted = True
+
+    @step(weight=1)
+    def change_deletion_policy(self, pick: Random) -> None:
+        person, is_allowed = self._actor(pick, lambda person: person.is_staff)
+        keeps_comments = not self.club.keeps_comments
+        form = "/mod/deletion", {"keeps_comments": "on" if keeps_comments else ""}
+        call = "article", "PUT", "deletion-policy", {"keeps_comments": keeps_comments}
+        if self.run.attempt(person, form, call, is_allowed=is_allowed, pick=pick):
+            self.club.keeps_comments = keeps_comments
 
     @step(weight=1)
     def withdraw_post(self, pick: Random) -> None:
@@ -423,7 +432,7 @@ class Steps:
         run, page = self.run, f"/a/{post.id}/edit"
         person, may_edit = self._actor(pick, lambda person: self.club.may_edit(person, post))
         why = {} if person is post.writer else {"reason": run.marker("reason")}
-        if (why or post.edited_by_staff) and poll and post.poll and _poll_json(poll) == _poll_json(post.poll):
+        if poll and post.poll and _poll_json(poll) == _poll_json(post.poll):
             raise NothingToDo  # An edit that changes nothing neither sets nor clears the mark.
         fields = {"title": post.title, "content": self._typed(post.content, post.topic, post.mentioned, post.upload)}
         fields["version"] = run.browser_of(person).read("web", page).hidden_fields().get("version", "1")
