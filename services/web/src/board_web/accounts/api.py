@@ -1,4 +1,4 @@
-"""The REST API for signing up and logging in. Both return a bearer token."""
+"""The REST API for signing up, logging in and staying logged in. Each returns a bearer token."""
 
 from datetime import timedelta
 from typing import Any
@@ -12,12 +12,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox.publishing import now
-from servicekit.rest.fields import IdField, StringField, TimeField
+from servicekit.rest.fields import BooleanField, IdField, StringField, TextField, TimeField
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import FieldForbidden
 
-from board_web.accounts import keys, limits, second_factor, services
-from board_web.accounts.models import EMAIL_MAX, User
+from board_web.accounts import keys, limits, refresh_tokens, second_factor, services
+from board_web.accounts.models import APP_NAME_MAX, EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
@@ -50,6 +50,17 @@ class LogInInput(serializers.Serializer[Any]):
     )
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
     code: Any = StringField(required=False, allow_blank=True, max_length=second_factor.CODE_MAX, help_text="Of a second factor.")
+    stay_logged_in = BooleanField(required=False, help_text="Whether the response also has a `refresh_token`.")
+    app_name = TextField(
+        required=False,
+        allow_blank=True,
+        max_length=APP_NAME_MAX,
+        help_text="With `stay_logged_in`: the name by which the member recognizes this app in the settings.",
+    )
+
+    def credentials(self) -> dict[str, Any]:
+        """Return the validated fields without those about staying logged in."""
+        return {name: value for name, value in self.validated_data.items() if name not in ("stay_logged_in", "app_name")}
 
 
 class SignUpInput(LogInInput):
@@ -66,6 +77,14 @@ class TokenOutput(serializers.Serializer[Any]):
     name = serializers.CharField()
     token = serializers.CharField()
     expires_at = TimeField()
+    refresh_token = serializers.CharField(
+        required=False,
+        help_text=f"Only with `stay_logged_in`. Keep it secret. It ends after {refresh_tokens.IDLE_DAYS} days without use.",
+    )
+
+
+class RefreshTokenInput(serializers.Serializer[Any]):
+    refresh_token = StringField(min_length=1, max_length=200, trim_whitespace=False)
 
 
 class WaitingOutput(serializers.Serializer[Any]):
@@ -74,11 +93,19 @@ class WaitingOutput(serializers.Serializer[Any]):
     is_waiting = serializers.BooleanField()
 
 
-class AccountsView(APIView):
-    """People."""
+class _AnonymousView(APIView):
+    """A view whose credentials are in the request's body."""
 
     authentication_classes = ()
     permission_classes = (AllowAny,)
+
+    def get_authenticate_header(self, request: Request) -> str:
+        """Name the scheme for a 401. The view itself ignores tokens, so that an expired one cannot block a log-in."""
+        return KEYWORD  # "Bearer"
+
+
+class AccountsView(_AnonymousView):
+    """People."""
 
     @extend_schema(request=SignUpInput, responses={201: TokenOutput, 202: WaitingOutput})
     def post(self, request: Request) -> Response:
@@ -90,22 +117,18 @@ class AccountsView(APIView):
         given = SignUpInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:
-            user = services.sign_up(**given.validated_data, address=request.META["REMOTE_ADDR"])
+            user = services.sign_up(**given.credentials(), address=request.META["REMOTE_ADDR"])
         except ValidationError as error:
-            # The length is already validated, so the password can break only one more rule at a time.
-            raise FieldForbidden("password", error.messages[0], error.error_list[0].code or "invalid") from error
+            raise weak_password("password", error) from error
         except limits.TooMany as error:
             raise Throttled(error.seconds) from error
         if user.is_waiting:
             return Response(WaitingOutput(user).data, status=status.HTTP_202_ACCEPTED)
-        return _token(user)
+        return _logged_in(user, given)
 
 
-class TokensView(APIView):
+class TokensView(_AnonymousView):
     """Tokens."""
-
-    authentication_classes = ()
-    permission_classes = (AllowAny,)
 
     @extend_schema(request=LogInInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
@@ -113,7 +136,7 @@ class TokensView(APIView):
         given = LogInInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:
-            user = services.log_in(**given.validated_data, address=request.META["REMOTE_ADDR"])
+            user = services.log_in(**given.credentials(), address=request.META["REMOTE_ADDR"])
         except services.Suspended as error:
             raise PermissionDenied(str(error), "suspended") from error
         except services.Waiting as error:
@@ -124,13 +147,54 @@ class TokensView(APIView):
             raise AuthenticationFailed("this account needs an unused `code` of its second factor", "wrong_code") from error
         except limits.TooMany as error:
             raise Throttled(error.seconds) from error
+        return _logged_in(user, given)
+
+
+class RefreshView(_AnonymousView):
+    @extend_schema(request=RefreshTokenInput, responses={201: TokenOutput})
+    def post(self, request: Request) -> Response:
+        """Get a new token for a refresh token. The refresh token stays the same, and is not in the response.
+
+        After a 401 with the code `refresh_token_invalid`, the member has to log in again.
+        """
+        given = RefreshTokenInput(data=request.data)
+        given.is_valid(raise_exception=True)
+        try:
+            user = refresh_tokens.use(given.validated_data["refresh_token"])
+        except refresh_tokens.InvalidToken as error:
+            problem = "the refresh token is unknown, expired or revoked; log in again"
+            raise AuthenticationFailed(problem, "refresh_token_invalid") from error
         return _token(user)
 
-    def get_authenticate_header(self, request: Request) -> str:
-        """Name the scheme for a 401. The view itself ignores tokens, so that an expired one cannot block a log-in."""
-        return KEYWORD  # "Bearer"
+
+class RevokeView(_AnonymousView):
+    @extend_schema(request=RefreshTokenInput, responses={204: None})
+    def post(self, request: Request) -> Response:
+        """Log out by ending a refresh token. An unknown one also gets 204.
+
+        Discard your access token too, because it stays valid for the rest of its hour.
+        """
+        given = RefreshTokenInput(data=request.data)
+        given.is_valid(raise_exception=True)
+        refresh_tokens.log_out(given.validated_data["refresh_token"])
+        return Response(status=status.HTTP_204_NO_CONTENT)
 
 
-def _token(user: User) -> Response:
+def weak_password(field: str, error: ValidationError) -> FieldForbidden:
+    """Convert the error of Django's password validators to that of a request's field."""
+    # The length is already validated, so the password can break only one more rule at a time.
+    return FieldForbidden(field, error.messages[0], error.error_list[0].code or "invalid")
+
+
+def _logged_in(user: User, given: LogInInput) -> Response:
+    if not given.validated_data.get("stay_logged_in"):
+        return _token(user)
+    refresh_token = refresh_tokens.issue(user, given.validated_data.get("app_name", ""))
+    return _token(user, refresh_token)
+
+
+def _token(user: User, refresh_token: str | None = None) -> Response:
     output = {"id": user.id, "name": user.name, "token": keys.token_for(user, LIFETIME), "expires_at": now() + LIFETIME}
-    return Response(TokenOutput(output).data, status=status.HTTP_201_CREATED)
+    if refresh_token is not None:
+        output["refresh_token"] = refresh_token
+    return Response(TokenOutput(output).data, status=status.HTTP_201_CREATED, headers={"Cache-Control": "private, no-store"})

@@ -1,4 +1,4 @@
-"""A worker component that deletes expired sessions, rate limit counters, invitations, former names and token revocations."""
+"""A worker component that deletes expired sessions, rate limit counters, invitations, former names, tokens and revocations."""
 
 import threading
 from importlib import import_module
@@ -7,7 +7,7 @@ from django.conf import settings
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
 
-from board_web.accounts import admission, former_names, revoking
+from board_web.accounts import admission, former_names, refresh_tokens, revoking
 from board_web.accounts.models import Attempts, Delivery, Invitation
 
 INTERVAL_SECONDS = 3600.0
@@ -30,6 +30,7 @@ def sweep() -> None:
     Attempts.objects.filter(ends_at__lte=now()).delete()
     admission.delete_expired()
     former_names.delete_expired()
+    refresh_tokens.delete_expired()
     # A worker that was killed while it mailed an invitation has stored no outcome.
     Invitation.objects.filter(delivery=Delivery.SENDING, due_at__lte=now()).update(delivery=Delivery.FAILED, due_at=None)
     revoking.forget_expired()

@@ -1,4 +1,4 @@
-"""Models for accounts, former names, profiles, revoked tokens, deleted accounts, sign-up, invitations and rate limits."""
+"""Models for accounts, former names, profiles, tokens, deleted accounts, sign-up, invitations and rate limits."""
 
 from typing import ClassVar
 
@@ -14,6 +14,7 @@ from board_web.accounts.names import KEY_MAX, NAME_MAX, fold
 NOTE_MAX = 60
 INVITATION_MESSAGE_MAX = 2000
 ABOUT_MAX = 300
+APP_NAME_MAX = 60
 EMAIL_MAX = 254  # RFC 5321.
 
 
@@ -115,6 +116,20 @@ class SecondFactor(models.Model):
 
     class Meta:
         db_table = "account_second_factor"
+
+
+class RefreshToken(models.Model):
+    """An app that stays logged in to an account. See `refresh_tokens`."""
+
+    user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="refresh_tokens")
+    digest = models.CharField(max_length=64, unique=True)  # The token's SHA-256. The token itself is not stored.
+    generation = models.PositiveIntegerField()  # The token is valid only while this is the user's `token_generation`.
+    app_name = models.CharField(max_length=APP_NAME_MAX)
+    created_at = models.DateTimeField()
+    last_used_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "account_refresh_token"
 
 
 class Profile(models.Model):

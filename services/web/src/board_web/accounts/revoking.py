@@ -25,7 +25,7 @@ LIFETIME_MAX = timedelta(days=7)  # The longest lifetime of any token.
 
 
 def revoke_tokens(user: User) -> None:
-    """Revoke all of the user's current tokens. Tokens signed for `user` afterwards are valid.
+    """Revoke all of the user's current access and refresh tokens. Tokens signed for `user` afterwards are valid.
 
     When deleting an account, call this in the same transaction. The revocation outlives the account.
     """

@@ -9,4 +9,6 @@ app_name = "accounts"
 urlpatterns = [
     path("v1/accounts", declare(Rule.OPEN, api.AccountsView.as_view()), name="accounts"),
     path("v1/tokens", declare(Rule.OPEN, api.TokensView.as_view()), name="tokens"),
+    path("v1/tokens/refresh", declare(Rule.OPEN, api.RefreshView.as_view()), name="refresh"),
+    path("v1/tokens/revoke", declare(Rule.OPEN, api.RevokeView.as_view()), name="revoke"),
 ]

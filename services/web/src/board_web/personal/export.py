@@ -22,7 +22,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts import limits, second_factor
+from board_web.accounts import limits, refresh_tokens, second_factor
 from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
@@ -184,11 +184,22 @@ def _account(user: User) -> Json:
     if user.renamed_at is not None:
         account["renamed_at"] = format_time(user.renamed_at)
         account["former_names"] = list(user.former_names.order_by("reserved_until").values_list("name", flat=True))
+    if apps := list(_apps(user)):
+        account["apps"] = apps
     if user.invitation_note:
         account["invitation_note"] = user.invitation_note
     if (profile := Profile.objects.filter(user=user).first()) is not None:
         account["profile"] = {"about": profile.about, "picture_webp_base64": base64.b64encode(profile.picture).decode() or None}
     return account
+
+
+def _apps(user: User) -> Iterator[Json]:
+    for token in refresh_tokens.of(user):
+        yield {
+            "name": token.app_name,
+            "created_at": format_time(token.created_at),
+            "last_used_at": format_time(token.last_used_at),
+        }
 
 
 def _saved(user: User) -> Iterator[Json]:

@@ -18,6 +18,14 @@ class ExportedProfile(serializers.Serializer[Any]):
     picture_webp_base64 = serializers.CharField(allow_null=True)
 
 
+class ExportedApp(serializers.Serializer[Any]):
+    """An app that stays logged in."""
+
+    name = serializers.CharField()
+    created_at = TimeField()
+    last_used_at = TimeField()
+
+
 class ExportedAccount(serializers.Serializer[Any]):
     id = IdField()
     name = serializers.CharField()
@@ -28,6 +36,7 @@ class ExportedAccount(serializers.Serializer[Any]):
     imported_as = serializers.ListField(child=serializers.CharField(), required=False)
     renamed_at = TimeField(required=False)
     former_names = serializers.ListField(child=serializers.CharField(), required=False)
+    apps = ExportedApp(many=True, required=False)
     invitation_note = serializers.CharField(required=False)
     profile = ExportedProfile(required=False)
 

@@ -1,4 +1,4 @@
-"""URL routes for password resets, names, mail, data exports and account deletion.
+"""URL routes for password resets, names, mail, logged-in apps, data exports and account deletion.
 
 `declare` attaches each route's access rule: OPEN is for everybody, OWN for a logged-in member's own data, and STAFF for staff.
 """
@@ -8,7 +8,7 @@ from django.urls import path
 
 from board_web.mail import views as mail
 from board_web.personal import api
-from board_web.personal.views import data, exports, names, passwords, second_factor
+from board_web.personal.views import data, exports, logged_in_apps, names, passwords, second_factor
 
 app_name = "personal"
 urlpatterns = [
@@ -27,11 +27,15 @@ urlpatterns = [
     path("mail/confirm", declare(Rule.OPEN, mail.confirm), name="confirm"),
     path("mail/unsubscribe", declare(Rule.OPEN, mail.unsubscribe), name="unsubscribe"),
     path("settings/second-factor", declare(Rule.OWN, second_factor.change), name="second-factor"),
+    path("settings/apps", declare(Rule.OWN, logged_in_apps.manage), name="apps"),
     path("settings/data", declare(Rule.OWN, data.download), name="download"),
     path("settings/export", declare(Rule.OWN, exports.export), name="export"),
     path("settings/export/file", declare(Rule.OWN, exports.file), name="export-file"),
     path("settings/delete", declare(Rule.OWN, data.delete), name="delete"),
     path("mod/delete/<str:name>", declare(Rule.STAFF, data.delete_for), name="delete-other"),
     path("deleted", declare(Rule.OPEN, data.deleted), name="deleted"),
+    path("v1/accounts/me", declare(Rule.OWN, api.AccountView.as_view()), name="api-account"),
+    path("v1/accounts/me/name", declare(Rule.OWN, api.NameView.as_view()), name="api-name"),
+    path("v1/accounts/me/password", declare(Rule.OWN, api.PasswordView.as_view()), name="api-password"),
     path("v1/accounts/me/data", declare(Rule.OWN, api.DataView.as_view()), name="api-data"),
 ]

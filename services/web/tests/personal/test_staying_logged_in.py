@@ -1,0 +1,184 @@
+"""Tests of refresh tokens, of the page that lists them, and of the routes for a member's own account."""
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from board_web.accounts import expiry, limits, refresh_tokens, resetting, second_factor, services, standing
+from board_web.accounts.models import RefreshToken, User
+from board_web.personal import leaving
+from django.db.models import F
+from django.test import Client
+from page_visitor import PASSWORD, Visitor
+from servicekit.envelope import decode
+from servicekit.outbox.models import OutboxEvent
+
+pytestmark = pytest.mark.usefixtures("database")
+NEW_PASSWORD = "another long sentence"
+PAGE = "/settings/apps"
+Json = dict[str, Any]
+
+
+@pytest.fixture
+def mina(database: Any) -> User:
+    return services.account_create(name="mina", password=PASSWORD, is_staff=True)
+
+
+def post(path: str, **body: Any) -> Any:
+    return Client().post(f"/v1/{path}", body, "application/json")
+
+
+def log_in(name: str = "mina", **fields: Any) -> Json:
+    return post("tokens", **{"name": name, "password": PASSWORD, "stay_logged_in": True, **fields}).json()
+
+
+def refresh(app: Json) -> Any:
+    return post("tokens/refresh", refresh_token=app["refresh_token"])
+
+
+def client_of(app: Json) -> Client:
+    return Client(headers={"Authorization": f"Bearer {app['token']}"})
+
+
+def change(app: Json, what: str, **body: Any) -> Any:
+    return client_of(app).put(f"/v1/accounts/me/{what}", {"password": PASSWORD, **body}, "application/json")
+
+
+def refusal(response: Any) -> tuple[int, str, str]:
+    [error] = response.json()["errors"]
+    return response.status_code, error["field"], error["code"]
+
+
+def let_days_pass(days: int) -> None:
+    RefreshToken.objects.update(last_used_at=F("last_used_at") - timedelta(days=days))
+
+
+def test_an_app_stays_logged_in_until_it_logs_out() -> None:
+    phone = post("accounts", name="mina", password=PASSWORD, stay_logged_in=True).json()
+    tablet = log_in()
+    assert "refresh_token" not in log_in(stay_logged_in=False)
+    assert phone["refresh_token"][:8] not in str(list(RefreshToken.objects.values()))
+    assert client_of(refresh(phone).json()).get("/v1/accounts/me").json()["id"] == phone["id"]
+    for _ in range(2):
+        assert post("tokens/revoke", refresh_token=phone["refresh_token"]).status_code == 204
+    assert refresh(phone).json()["code"] == "refresh_token_invalid"
+    assert refresh(tablet).status_code == 201
+
+
+def change_password(user: User) -> None:
+    services.password_change(user, password=PASSWORD, new_password=NEW_PASSWORD, address="127.0.0.1")
+
+
+def reset_password(user: User) -> None:
+    key = resetting.link_for(user).partition("key=")[2]
+    resetting.password_reset(key, new_password=NEW_PASSWORD)
+
+
+def suspend_briefly(user: User) -> None:
+    standing.suspend(user, by=None, reason="spam")
+    standing.unsuspend(user, by=None)
+
+
+def add_second_factor(user: User) -> list[str]:
+    secret = second_factor.new_secret()
+    return second_factor.turn_on(user, secret, second_factor.totp(secret).now())
+
+
+def delete_account(user: User) -> None:
+    leaving.account_delete(user, by=None)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("action", [change_password, reset_password, suspend_briefly, add_second_factor, delete_account])
+def test_a_change_of_the_account_ends_its_refresh_tokens(mina: User, action: Callable[[User], Any]) -> None:
+    app = log_in()
+    action(mina)
+    assert refresh(app).status_code == 401
+    expiry.sweep()
+    assert not RefreshToken.objects.exists()
+
+
+def test_a_log_in_does_not_survive_a_concurrent_change_of_the_password(mina: User) -> None:
+    change_password(User.objects.get())
+    token = refresh_tokens.issue(mina)
+    assert mina.token_generation == 0
+    assert refresh({"refresh_token": token}).status_code == 401
+
+
+def test_a_second_factor_is_needed_to_get_a_refresh_token(mina: User) -> None:
+    recovery_codes = add_second_factor(mina)
+    assert log_in()["code"] == "wrong_code"
+    assert not RefreshToken.objects.exists()
+    assert refresh(log_in(code=recovery_codes[0])).status_code == 201
+
+
+def test_an_idle_token_expires_and_the_purge_is_told_of_its_name(mina: User) -> None:
+    used, idle = log_in(), log_in(app_name="Old phone")
+    let_days_pass(89)
+    refresh(used)
+    let_days_pass(2)
+    assert refresh(idle).status_code == 401
+    expiry.sweep()
+    assert refresh(used).status_code == 201
+    assert RefreshToken.objects.get().app_name == ""
+    assert {decode(bytes(row.value)).type for row in OutboxEvent.objects.all()} == {"user.created", "user.updated"}
+
+
+def test_the_least_recently_used_token_makes_room(mina: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(refresh_tokens, "PER_ACCOUNT_MAX", 2)
+    first, second = log_in(), log_in()
+    let_days_pass(1)
+    refresh(first)
+    third = log_in()
+    assert [refresh(app).status_code for app in (first, second, third)] == [201, 401, 201]
+
+
+def test_bad_input_is_refused() -> None:
+    for value in (None, 7, "a\0", "\ud800", "a" * 201):
+        assert post("tokens/refresh", refresh_token=value).status_code == 400
+        assert log_in(app_name=value)["status"] == 400
+
+
+@pytest.mark.full
+def test_a_member_logs_out_one_of_their_own_apps(join: Callable[..., Visitor]) -> None:
+    member, stranger = join("minji", language="en"), join("jun")
+    lost, kept = log_in("minji", app_name="<i>Phone"), log_in("minji")
+    token_id = RefreshToken.objects.get(app_name="<i>Phone").id
+    assert "&lt;i&gt;Phone" in member.get(PAGE).html
+    assert "Phone" not in stranger.get(PAGE).html
+    stranger.post(PAGE, token_id=token_id)
+    assert refresh(lost).status_code == 201
+
+    assert member.post(PAGE, token_id=token_id).location == PAGE
+    page = member.get(PAGE).text
+    assert "Unnamed app" in page and "Phone" not in page
+    assert refresh(lost).status_code == client_of(lost).get("/v1/accounts/me").status_code == 401
+    assert client_of(refresh(kept).json()).get("/v1/accounts/me").status_code == 200
+
+
+def test_the_name_changes_by_the_rules_of_the_page(mina: User) -> None:
+    services.account_create(name="jun", password=None)
+    app = log_in()
+    assert refusal(change(app, "name", name="Kim", password="wrong")) == (403, "password", "wrong_password")
+    assert refusal(change(app, "name", name="JUN")) == (409, "name", "name_taken")
+    for _ in range(2):
+        assert change(app, "name", name="Kim").json()["next_name_change_at"] is not None
+    assert refusal(change(app, "name", name="Park")) == (403, "name", "name_too_soon")
+    assert refresh(app).json()["name"] == "Kim"
+
+
+def test_a_new_password_logs_the_caller_out(mina: User) -> None:
+    app = log_in()
+    assert refusal(change(app, "password", new_password="password")) == (403, "new_password", "password_too_common")
+    assert change(app, "password", new_password=NEW_PASSWORD).status_code == 204
+    assert client_of(app).get("/v1/accounts/me").json()["code"] == "token_revoked"
+    assert log_in(password=NEW_PASSWORD)["id"] == app["id"]
+
+
+def test_wrong_passwords_share_the_limit_of_log_ins(mina: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "PER_NAME_AND_NETWORK", 2)
+    app = log_in()
+    change(app, "name", name="Kim", password="wrong")
+    change(app, "password", new_password=NEW_PASSWORD, password="wrong")
+    assert change(app, "name", name="Kim").status_code == log_in()["status"] == 429
