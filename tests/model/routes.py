@@ -314,7 +314,8 @@ WITHOUT_TEXTS = {
         """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
-        /settings/name /settings/name/seen
+        /settings/name /settings/name/seen /settings/apps /v1/tokens/refresh /v1/tokens/revoke
+        /v1/accounts/me /v1/accounts/me/name /v1/accounts/me/password
         /settings/second-factor /v1/articles/{article_id}/views /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new

@@ -75,6 +75,10 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         # The password is too common to sign up with, so that no board gets an account with a published password.
         "accounts_create": {"name": "your-name", "password": "password"},
         "tokens_create": {"name": "your-name", "password": "password"},
+        "tokens_refresh_create": {"refresh_token": "your-refresh-token"},
+        "tokens_revoke_create": {"refresh_token": "your-refresh-token"},
+        "accounts_me_name_update": {"name": "your-new-name", "password": "password"},
+        "accounts_me_password_update": {"password": "your-password", "new_password": "password"},
         "notifications_read_create": {},
         "notifications_seen_create": {},
         "thread_read": {},

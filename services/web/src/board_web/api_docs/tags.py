@@ -44,7 +44,7 @@ TAGS = (
     Tag(
         "Accounts",
         gettext_noop("Sign up, get a token, and export or erase what you wrote."),
-        ("* /v1/accounts*", "* /v1/tokens", "* /v1/writers/*", "* /v1/articles/*/text"),
+        ("* /v1/accounts*", "* /v1/tokens*", "* /v1/writers/*", "* /v1/articles/*/text"),
     ),
     Tag("Kafka", gettext_noop("The offsets and lag of the consumer groups."), ("* /v1/console/*",)),
     Tag("Uploads", gettext_noop("Pictures and files for posts and comments."), ("* /v1/pictures*", "* /v1/files*")),
