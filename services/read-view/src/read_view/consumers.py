@@ -87,7 +87,15 @@ def user_deleted(document: Document, event: Envelope[user.Deleted]) -> Document:
     return take(document, "account", Account(version=event.data["version"], name=None))
 
 
+def _describe(event: Envelope) -> dict[str, str]:
+    """Return what clients of web's `GET /v1/changes` learn of an event. It must have no text, and name no person."""
+    description = {"type": str(event.type)}
+    if "comment_id" in event.data:
+        description["comment_id"] = event.data["comment_id"]
+    return description
+
+
 # After each handler, `change` computes the document's places in the lists, and `live_update` the message for open pages.
 # The text is stored apart, under a key of its own. Raise SHAPE when you add a handler, and merge its part in
 # `projection.take_responses` too, because the periodic comparison removes what the owning services' responses do not imply.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update)
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update, describe=_describe)

@@ -19,7 +19,7 @@ class Step:
 
     `is_repeated` marks the replay of a dead letter. The consumer has already passed that record, so the position is neither
     checked nor changed. `is_restated` marks a record that only repeats the publisher's current state. The store announces such a
-    record to live pages only if it changes something.
+    record to live pages only if it changes something. `event` describes the record in that announcement.
     """
 
     topic: str
@@ -28,6 +28,7 @@ class Step:
     next: int
     is_repeated: bool = False
     is_restated: bool = False
+    event: Mapping[str, str] | None = None
 
 
 class Positions(Protocol):

@@ -30,6 +30,7 @@ class DocumentProjection:
       `servicekit.envelope.KINDS`, which also determines the topics to read.
     - `change` wraps a document in a `Change`, which adds its score in each sorted index that lists it.
     - `apart` names large fields that are stored under keys of their own. `tell` builds the update that live pages are sent.
+    - `describe` returns what that update says about the event that caused it, in its field `event`.
     """
 
     shape: int
@@ -37,6 +38,7 @@ class DocumentProjection:
     change: Callable[[Document], Change]
     apart: tuple[str, ...] = ()
     tell: Tell | None = None
+    describe: Callable[[Envelope], Mapping[str, str]] | None = None
 
     @property
     def topics(self) -> list[str]:
@@ -71,6 +73,8 @@ class Projecting:
 
         if envelope.republished is not None:  # The event only repeats the publisher's current state.
             step = replace(step, is_restated=True)
+        if self._projection.describe is not None:
+            step = replace(step, event=self._projection.describe(envelope))
         self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 
 

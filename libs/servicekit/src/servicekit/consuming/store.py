@@ -300,14 +300,15 @@ class ProjectionStore:
             address = f"{step.topic}:{step.partition}:{step.next - 1}"
             pipe.set(f"{prefix}:{generation.key('event', *aggregate)}", address, nx=step.is_repeated)
             if change is not None or not step.is_restated:  # A republished state that changes nothing is no news.
-                self._publish(pipe, aggregate_id, change.document if change is not None else document or {})
+                self._publish(pipe, step, aggregate_id, change.document if change is not None else document or {})
         pipe.execute()
         return change.document if change is not None else document
 
-    def _publish(self, pipe: "Pipeline", aggregate_id: str, document: Document) -> None:
+    def _publish(self, pipe: "Pipeline", step: Step, aggregate_id: str, document: Document) -> None:
         update = self._tell(document) if self._tell is not None else None
         if update is not None:
-            pipe.publish(f"{self._name}:news", _text({"id": aggregate_id, **update}))
+            cause = {} if step.event is None else {"event": dict(step.event)}
+            pipe.publish(f"{self._name}:news", _text({"id": aggregate_id, **update, **cause}))
 
     def _write(
         self, pipe: "Pipeline", generation: Generation, aggregate: tuple[str, str], before: Document, change: Change
