@@ -5,6 +5,7 @@ each (service, URL pattern) to whether the route declares a rule for who may rea
 their service's port and at the board's address.
 """
 
+import json
 import re
 import secrets
 from collections.abc import Iterator
@@ -206,6 +207,27 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
         assert member.request(urls["web /"]).status_code == 200
 
 
+def test_a_member_follows_a_private_thread_until_their_access_ends(board: EmbeddedBoard) -> None:
+    club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
+    board_id = club.new_board("members")["id"]
+    post_id = board.post(board_id=board_id)["id"]
+    member = Person(board).join()
+    url = f"{board.urls['web']}/v1/changes?article_id={post_id}"
+    wait_until(lambda: Person(board).request(url).status_code == 404, "web to know the new board")
+    wait_until(lambda: board.ask("read-view", "GET", f"articles/{post_id}", headers=member.headers).ok, "the post")
+
+    headers = member.headers | {"Accept": "text/event-stream", "Origin": "http://localhost:5173"}
+    with requests.get(url, headers=headers, stream=True, timeout=ANSWER_TIMEOUT_SECONDS) as stream:
+        assert stream.headers["Access-Control-Allow-Origin"] == headers["Origin"]
+        lines = stream.iter_lines(decode_unicode=True)
+        changes = (json.loads(line.removeprefix("data: ")) for line in lines if line.startswith("data: "))
+        comment_id = board.comment(post_id)["id"]
+        assert {"type": "comment.created", "article_id": post_id, "board_id": board_id, "comment_id": comment_id} in changes
+        club.change("PATCH", f"boards/{board_id}", reading="staff")
+        list(changes)  # This returns only when the server ends the stream.
+    assert member.request(url).status_code == 404
+
+
 # Every parameter and field that takes the id of a post or a comment, and the other fields that some routes require.
 ID_QUERY = "?article_id={post}&ids={subject}&key={post}&since={since}&article={post}&comment={comment}"
 ID_FIELDS = {"article_id": "{post}", "content": "text", "title": "title", "reason": "spam", "board_id": "1"}
@@ -213,7 +235,7 @@ ID_FIELDS = {"article_id": "{post}", "content": "text", "title": "title", "reaso
 ID_IN_QUERY = {
     *(f"article /v1/{path}" for path in ("articles/states", "articles/gone", "articles/access", "outbox")),
     *(f"comment /v1/{path}" for path in ("comments", "comments/states", "comment-counts", "comment-counts/new", "outbox")),
-    *("read-view /v1/articles", "search /v1/entries"),
+    *("read-view /v1/articles", "search /v1/entries", "web /v1/changes"),
 }
 # Only their presence is compared. The length and the tag of a page change with the random padding of its compression.
 CHANGING_HEADERS = {"date", "x-correlation-id", "set-cookie", "content-length", "etag"}

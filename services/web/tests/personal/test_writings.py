@@ -23,7 +23,7 @@ from typing import Any
 import pytest
 from board_rules.decisions.models import Decision
 from board_services import BoardServices
-from board_web.accounts import erasing, keys, limits, revoking
+from board_web.accounts import erasing, keys, limits, refresh_tokens, revoking
 from board_web.accounts.models import Departure, User
 from board_web.accounts.services import email_change
 from board_web.clients import writings
@@ -181,7 +181,10 @@ def test_download_is_complete_or_fails_with_503(story: Story, services: BoardSer
     )
 
     headers = {"Authorization": f"Bearer {keys.token_for(story.minji, timedelta(minutes=1))}"}
-    assert json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())["posts"] == export["posts"]
+    refresh_tokens.issue(story.minji, "Phone")
+    through_api = json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())
+    assert through_api["posts"] == export["posts"]
+    assert [app["name"] for app in through_api["account"]["apps"]] == ["Phone"]
     assert Visitor().get("/v1/accounts/me/data").status == 401
 
     take_comment_service_down(services, settings)

@@ -3,6 +3,8 @@
 Updates come from the read-view service, this service's worker and the notification service. A first update is sent at once, and
 those that follow closely share a message. It is the same for all, except for a member's notification count (badge). Updates
 missed while Valkey is down are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
+
+The feed also fills the `event_history`, which programs follow.
 """
 
 import asyncio
@@ -22,6 +24,7 @@ from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
 from board_web.live.badges import CHANNEL as BADGE_CHANNEL
 from board_web.live.badges import THREADS, badges, unread_threads
 from board_web.live.changes import Changes
+from board_web.live.event_history import history
 from board_web.live.update_counter import updates
 
 log = logging.getLogger(__name__)
@@ -136,15 +139,22 @@ class Feed:
         """Start a new history after subscribing, and disconnect the viewers, who may have missed updates."""
         self._changes = Changes(time.monotonic())
         self._unsent.clear()
+        history.restart()
         self.end()
 
     def end(self) -> None:
         for viewer in self._viewers:
             viewer.end()
+        for listener in history.listeners:
+            listener.end()
 
     def _on_update(self, data: bytes) -> None:
         """Handle the brokers' state or a change to a post. `Changes.take` records the change, and returns whether it is new."""
         update: Json = json.loads(data)
+        if event := update.pop("event", None):
+            history.record(update, event)
+        elif "version" in update:  # During an upgrade, an older read-view does not name its events.
+            history.restart()
         if "version" in update:
             updates.note_version(update["id"], update["version"])
         if "brokers" in update:

@@ -2,6 +2,7 @@
 
 - `GET /live?age=MS` streams changes to posts since the page was rendered, and a member's count of unseen notifications.
 - `GET /live/page?of=PATH` streams the changed parts of a console page (`board_web.live.pages`).
+- `GET /v1/changes` streams events about posts and comments to programs (`board_web.live.change_stream`).
 """
 
 import asyncio
@@ -12,6 +13,7 @@ from urllib.parse import parse_qs
 
 from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, environ_of, refuse
 
+from board_web.live import change_stream
 from board_web.live.badges import NotKnown, member_of
 from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.filtering import NotAdmitted, SharedFilter, StreamFilter
@@ -28,7 +30,7 @@ NOT_PASSED_ON = (b"accept-encoding", b"if-none-match", b"if-modified-since")
 
 
 class Streams:
-    """ASGI middleware that serves the two streams, and passes every other request on."""
+    """ASGI middleware that serves the streams, and passes every other request on."""
 
     def __init__(self, application: Application, feed: Feed, pages: Pages) -> None:
         self._application = application
@@ -37,6 +39,9 @@ class Streams:
         self._filter = SharedFilter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["path"] == change_stream.PATH and scope["method"] == "GET":
+            await change_stream.serve(self._application, scope, receive, send)
+            return
         if scope["path"] not in (UPDATES_PATH, PAGE_PATH) or scope["method"] != "GET":
             await self._application(scope, receive, send)
             return
