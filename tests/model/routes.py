@@ -315,7 +315,7 @@ WITHOUT_TEXTS = {
         /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
         /settings/name /settings/name/seen /settings/apps /v1/tokens/refresh /v1/tokens/revoke
-        /v1/accounts/me /v1/accounts/me/name /v1/accounts/me/password
+        /v1/accounts/me /v1/accounts/me/name /v1/accounts/me/password /v1/changes
         /settings/second-factor /v1/articles/{article_id}/views /api /api/asyncapi.json /api/openapi.json /api/swagger-ui/{name}
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/vote /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments/new

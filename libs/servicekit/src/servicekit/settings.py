@@ -68,6 +68,7 @@ CORS_ALLOW_HEADERS = [
     "idempotency-key",
     "if-match",
     "if-none-match",
+    "last-event-id",
     "prefer",
     "traceparent",
     "tracestate",

@@ -7,6 +7,7 @@ register_converter(IdConverter, "id")
 
 urlpatterns = [
     path("", include("board_web.accounts.urls")),
+    path("", include("board_web.live.urls")),
     path("", include("board_web.site.urls")),
     path("", include("board_web.pages.urls")),
     path("", include("board_web.moderation.urls")),

@@ -34,7 +34,7 @@ TAGS = (
     Tag(
         "Lists and search",
         gettext_noop("Boards, posts with their names and counts, popular posts and search."),
-        ("get /v1/boards", "* /v1/home", "* /read-view/*", "* /v1/popular", "* /v1/search", "* /v1/site"),
+        ("get /v1/boards", "* /v1/home", "* /read-view/*", "* /v1/popular", "* /v1/search", "* /v1/site", "* /v1/changes"),
     ),
     Tag(
         "Reactions",

@@ -40,6 +40,8 @@ async function start() {
       request.headers.Prefer = STRICT;
       // Without the session's cookie, a request gets the same response here as from any other client.
       request.credentials = "omit";
+      // Swagger UI shows a response only when it has ended, which a stream never does.
+      if (request.headers.accept === "text/event-stream") request.headers.accept = "application/json";
       return request;
     },
     responseInterceptor(result) {
