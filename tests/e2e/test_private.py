@@ -209,11 +209,13 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
 
 def test_a_member_follows_a_private_thread_until_their_access_ends(board: EmbeddedBoard) -> None:
     club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
-    board_id = club.new_board("members")["id"]
+    private_board = club.new_board("members")
+    board_id = private_board["id"]
     post_id = board.post(board_id=board_id)["id"]
     member = Person(board).join()
     url = f"{board.urls['web']}/v1/changes?article_id={post_id}"
-    wait_until(lambda: Person(board).request(url).status_code == 404, "web to know the new board")
+    wait_until(lambda: member.request(f"{board.urls['web']}/b/{private_board['slug']}").ok, "web to know the new board")
+    wait_until(lambda: Person(board).request(url).status_code == 404, "a guest to be refused")
     wait_until(lambda: board.ask("read-view", "GET", f"articles/{post_id}", headers=member.headers).ok, "the post")
 
     headers = member.headers | {"Accept": "text/event-stream", "Origin": "http://localhost:5173"}

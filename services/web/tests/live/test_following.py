@@ -113,6 +113,7 @@ class Stream:
             "method": "GET",
             "scheme": "http",
             "http_version": "1.1",
+            "path": "/v1/changes",
             "raw_path": b"/v1/changes",
             "query_string": query.encode(),
             "headers": [(name.encode(), value.encode()) for name, value in headers.items()],
