@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
-from django.db.models import Count, Q
+from django.db.models import Count, Q, QuerySet
 from servicekit.db.plain_sql import rows
 from servicekit.rest.identity import Caller
 from servicekit.rest.pagination import PAGE_SIZE_MAX
@@ -39,8 +39,25 @@ def comments_by_id(comment_ids: Sequence[int]) -> list[Comment]:
     return list(Comment.objects.filter(id__in=comment_ids, deleted=False))
 
 
-def comment_list(*, article_id: int, after_path: str | None, limit: int) -> list[Comment]:
+def _comments_of(article_id: int, below: Comment | None) -> QuerySet[Comment]:
     comments = Comment.objects.filter(article_id=article_id)
+    if below is None:
+        return comments
+    # The paths of the descendants continue with hexadecimal digits, which sort before "g". Unlike LIKE, a range uses the index.
+    return comments.filter(path__gt=below.path, path__lt=f"{below.path}g")
+
+
+def newest_comments(*, article_id: int, before: tuple[datetime, int] | None, limit: int, below: Comment | None) -> list[Comment]:
+    """Return comments by descending time and id, from `before` on. Ids alone would misplace imported comments."""
+    comments = _comments_of(article_id, below)
+    if before is not None:
+        created_at, comment_id = before
+        comments = comments.filter(created_at__lte=created_at).exclude(created_at=created_at, id__gte=comment_id)
+    return list(comments.order_by("-created_at", "-id")[:limit])
+
+
+def comment_list(*, article_id: int, after_path: str | None, limit: int, below: Comment | None = None) -> list[Comment]:
+    comments = _comments_of(article_id, below)
     if after_path is not None:
         comments = comments.filter(path__gt=after_path)
     return list(comments.order_by("path")[:limit])

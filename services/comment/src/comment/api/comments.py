@@ -13,6 +13,7 @@ from typing import Any
 from board_rules.decisions.api import ReasonInput
 from board_rules.posting import limits
 from board_rules.reading.routes import credentials_of, scope_of
+from board_rules.thread_query import ThreadQuery
 from django.core.exceptions import PermissionDenied
 from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
@@ -24,11 +25,11 @@ from servicekit.outbox import idempotency
 from servicekit.rest import etags
 from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
-from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.pagination import CursorField, PageQuery, listed
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import Conflict, NotFound
 
-from comment import selectors, services
+from comment import paging, selectors, services
 from comment.articles import Access, ArticleGone, ArticleHidden, ArticleLocked, articles
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
@@ -118,9 +119,8 @@ class CountListOutput(serializers.Serializer[Any]):
     items = CountOutput(many=True)
 
 
-class CommentListQuery(PageQuery):
+class CommentListQuery(ThreadQuery):
     article_id = IdField()
-    cursor = CursorField(PATH)
 
 
 class StatesQuery(serializers.Serializer[Any]):
@@ -190,20 +190,19 @@ class CommentsView(APIView):
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
     def get(self, request: Request) -> HttpResponseBase:
-        """The comments of an article, each followed by its replies, and how many there are.
+        """The comments of an article, each followed by its replies or newest first, and how many there are.
 
         410 when the article was deleted; 403 while it is hidden, except for its author and staff.
         304 when `If-None-Match` has the `ETag` of a response that is still right for this caller.
         """
         query = query_of(request, CommentListQuery)
-        article_id, size = query["article_id"], query["page_size"]
+        article_id = query["article_id"]
         articles.require(article_id, token_of(request), scope_of(request))
         # The ETags are computed before the comments are read, so that a concurrent change cannot tag an old page as new.
         shared_tag, caller_tag = _etags(request, article_id)
         if (client_tag := request.META.get("HTTP_IF_NONE_MATCH")) in (shared_tag, caller_tag):
             return HttpResponseNotModified(headers={"ETag": client_tag})
-        comments = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
-        items, next_cursor = page(comments, size, lambda comment: comment.path)
+        items, next_cursor = paging.comment_page(**query)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
         tag = caller_tag if any(comment.hidden_reason for comment in items) else shared_tag
