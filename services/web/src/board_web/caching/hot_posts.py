@@ -38,15 +38,18 @@ class _Page:
     for_guests: tuple[Hashable, bytes] | None = None
 
 
-_pages = LRUCache[tuple[int, str | None, str, bool], _Page](PAGES_MAX)
+_pages = LRUCache[tuple[int, str | None, str, bool, Hashable], _Page](PAGES_MAX)
 _lock = threading.Lock()
 
 
 class PageView:
     """One view of a post's page, with access to its cache entry. Create it before any request to a service."""
 
-    def __init__(self, article_id: int, cursor: str | None, *, is_staff: bool = False) -> None:
-        key = article_id, cursor, reader.scope().cache_key, is_staff  # The scope is the set of boards that the reader may read.
+    def __init__(self, article_id: int, cursor: str | None, *, is_staff: bool = False, api_query: Hashable = None) -> None:
+        """`api_query` is set by the REST API. It has entries of its own, because it reads posts from the article service."""
+        self._is_api = api_query is not None
+        # The scope is the set of boards that the reader may read.
+        key = article_id, cursor, reader.scope().cache_key, is_staff, api_query
         with _lock:
             page, now = _pages.get(key), time.monotonic()
             if page is None or now >= page.until:
@@ -75,8 +78,9 @@ class PageView:
 
     def share(self, article: Article, comments: ThreadPage, user: User | None) -> None:
         """Cache the services' responses if other readers may see them. Call it before anything is added to them."""
-        # Cache only posts from the read-view service, which serves copies built from Kafka events. Only those have `event`.
-        if not self._is_shared or self._page.responses is not None or article.get("event") is None:
+        # Cache only posts from the usual source. For pages that is read-view's copy, built from Kafka events, which has `event`.
+        is_fallback = "event" in article if self._is_api else article.get("event") is None
+        if not self._is_shared or self._page.responses is not None or is_fallback:
             return
         # While read-view lags, it still serves a post that was just hidden. Other readers are then stopped only by the comment
         # service, which still answers staff and the author. So cache their responses only in an entry for staff (`_is_staff`).
