@@ -521,6 +521,8 @@ class BoardServices:
     def _like(self, article: Json, user_id: str, method: str) -> Json:
         like = (article["id"], user_id)
         wanted = method == "PUT"
+        if method == "GET":
+            wanted = like in self.now.likes
         if wanted != (like in self.now.likes):
             (self.now.likes.add if wanted else self.now.likes.discard)(like)
             article["like_count"] += 1 if wanted else -1

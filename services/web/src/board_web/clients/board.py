@@ -197,6 +197,35 @@ def article_source(article_id: int, user: User | None) -> Article:
     return post
 
 
+def current_article(article_id: int, user: User | None) -> Article:
+    """Return a post with every acknowledged write, and `liked` for a user. While the article service is down, read-view answers.
+
+    This gives read-your-writes consistency to a caller without a session, whose written versions are not known here.
+    """
+    try:
+        post = article_source(article_id, user)
+        post["liked"] = None
+        if user is not None:
+            _add_like(post, user)
+    except Unavailable:
+        return _projected(article_id, user, {})
+    return post
+
+
+def _add_like(post: Article, user: User) -> None:
+    """Set `liked`. That takes a request only if the post has likes, and they have changed since this user last read it."""
+    article_id = int(post["id"])
+    cached_version, cached_liked = like_cache.find(user.id, article_id) or (None, None)
+    if post["like_count"] == 0:
+        post["liked"] = False
+    elif cached_version == post["like_version"]:
+        post["liked"] = cached_liked
+    else:
+        likes: Likes = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me", user=user).body
+        post.update({"liked": likes["liked"], "like_count": likes["like_count"], "like_version": likes["like_version"]})
+    like_cache.put(user.id, article_id, post)
+
+
 def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: Any) -> Article:
     """Create a post. `key` is the form's idempotency key, and `optional_texts` are a post's further fields, such as `poll`."""
     body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
@@ -243,9 +272,17 @@ def like(user: User, article_id: int, *, liked: bool) -> Likes:
     return likes
 
 
-def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> ThreadPage:
-    """Return a page of a post's comments in thread order. Raises Refused if the post is deleted or hidden from the user."""
-    query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
+def comments(
+    article_id: int,
+    *,
+    page_size: int,
+    cursor: str | None,
+    user: User | None = None,
+    order: str | None = None,
+    below: int | None = None,
+) -> ThreadPage:
+    """Return a page of comments, by default in thread order. Raises Refused if the post is deleted or hidden from the user."""
+    query = {"article_id": article_id, "page_size": page_size, "cursor": cursor, "order": order, "below": below}
     return comment_cache.fetch_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
 
 

@@ -69,11 +69,15 @@ def _link_to(name: str) -> SafeString:
     return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", name), name)
 
 
+def picture_path(user_id: int | str | None, picture_hash: str) -> str | None:
+    """Return the path of a user's profile picture, or None if they have none."""
+    return cached_reverse("members:picture", user_id, picture_hash) if picture_hash else None
+
+
 @lru_cache(AVATARS_MAX)
 def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeString:
     """Render a user's picture, or else their initial on their colour. Without a name it is a grey figure."""
-    if picture_hash:
-        address = cached_reverse("members:picture", user_id, picture_hash)
+    if address := picture_path(user_id, picture_hash):
         return format_html('<img class="avatar" src="{}" alt="" width="40" height="40" loading="lazy">', address)
     if not name or user_id is None:
         return format_html('<span class="{}"></span>', "avatar")

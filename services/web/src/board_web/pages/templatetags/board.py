@@ -87,6 +87,7 @@ BOARD = ("id", "name_ko", "name_en", "reading")
 # The fields that determine how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
 _ID_PLACEHOLDER = "COMMENT_ID"
+_TEXT_SEPARATOR = '<hr class="next-text">'  # No rendered text contains this, because the sanitizer allows no class on a rule.
 Shown = tuple[tuple[str, Any], ...]  # A dict's items as a hashable tuple.
 Year = tuple[int, tzinfo | None]  # The current year and the site's time zone, on which a formatted date depends.
 
@@ -373,6 +374,17 @@ def cacheable_markdown(text: str, top_heading: int) -> SafeString:
 def folded(html: SafeString) -> SafeString:
     """Fold the long quotations in the output of `markdown` or `cacheable_markdown`."""
     return folding.with_folded_quotations(html)
+
+
+def thread_contents(article: Article, comments: list[Comment]) -> list[str]:
+    """Return the HTML of a post's content and then of each comment's, as the post's page has it.
+
+    The texts get their links and cards together, so that the number of queries does not depend on the number of comments.
+    """
+    contents = [folded(cacheable_markdown(article["content"], top_heading=2))]
+    contents += [folded(cacheable_markdown(comment["content"], top_heading=3)) for comment in comments]
+    joined = mark_safe(_TEXT_SEPARATOR.join(contents))  # noqa: S308 - sanitized HTML and a literal tag
+    return _with_links_and_cards(joined).split(_TEXT_SEPARATOR)
 
 
 @register.simple_tag

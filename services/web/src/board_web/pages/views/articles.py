@@ -1,6 +1,6 @@
 """Views for a single post (article): reading it with its comments, writing, editing, deleting and liking.
 
-`board` is the client of the other services; `part` runs one of its requests in a thread, and `part_or_none` waits for it. Reads
+`board` is the client of the other services; `thread_reading` has what a post's page shares with the REST API. Reads
 lag behind writes, so `OwnWrites` keeps the visitor's recent changes in the session and merges them in. `Composer` handles a
 form's preview and its warnings about the audience (who may read the text).
 """
@@ -22,22 +22,20 @@ from board_web.accounts.models import User
 from board_web.caching import hot_posts
 from board_web.caching.guest_pages import cache_key
 from board_web.clients import board
-from board_web.clients.http import Refused, part, part_or_none
+from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.counting.reading import readers
 from board_web.moderation import subjects
 from board_web.moderation.models import Kind
 from board_web.notifications.clearing import clear_thread
-from board_web.pages import audiences, new_comments
+from board_web.pages import audiences, new_comments, thread_reading
 from board_web.pages.composing import Composer
 from board_web.pages.corrections import correction_of
 from board_web.pages.forms import ArticleForm, CommentForm, CorrectionForm, EditForm
 from board_web.pages.poll_form import initial_of
-from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import option_label
 from board_web.pages.views import polls
 from board_web.pictures.attaching import attach, note_posted
-from board_web.saved.posts import saved_and_blocked
 from board_web.ui import people
 from board_web.ui.forms import ReasonForm
 from board_web.ui.own_writes import OwnWrites
@@ -62,12 +60,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if cursor and comments is not None and not comments["items"]:
         # The comments of this page have been deleted, so go to the thread's last comment.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
-    add_views([article], user)
-    texts: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
-    is_saved, blocked_ids = saved_and_blocked(user, article_id)
-    people.add_names(texts, user)
-    for item in texts:
-        item["is_blocked"] = item["writer_id"] in blocked_ids
+    thread = thread_reading.for_reader(article, comments, user)
+    texts = thread.texts
     audience = audiences.of_board(article["board_id"])
     if user is not None:
         user_id = str(user.id)
@@ -79,11 +73,11 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "may_write": user is not None and article_board is not None and board.may_write(user, article_board),
         "comments": comments,
         "participants": lambda: _participants(texts),
-        "is_saved": is_saved,
+        "is_saved": thread.is_saved,
         "new": new_comments.visit(request, user, article, comments) if user is not None and comments is not None else {},
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
-        "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
+        "is_closed": thread.is_closed,
         # The visitor wrote the post a while ago, but its Kafka `event` has still not reached the service for reading.
         "is_late": article.get("event") is None and own_writes.is_late(article_id),
         # These are lazy: the template calls them only if it needs them.
@@ -94,7 +88,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
     # Visitors without a session share the rendered page, as long as the view count and the authors' names and avatars are equal.
-    page_key = cache_key(request), article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in texts)
+    page_key = cache_key(request), thread.guest_cache_key()
     return page_cache.page_for_guest(page_key, lambda: render(request, "pages/article.html", context))
 
 
@@ -116,14 +110,17 @@ def _read(
     page_cache: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own_writes: OwnWrites
 ) -> tuple[Article, ThreadPage | None]:
     """Fetch the post and a page of its comments, which is None while their service is down. Raises Refused or Unavailable."""
-    comments = page_cache.comments()
-    future = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
     # If this visitor has just edited or moderated the post, skip the cache and ask for at least the versions that they wrote.
     version, moderation_version = own_writes.version_of(article_id), own_writes.version_of(article_id, "moderation_version")
-    article = None if version or moderation_version else page_cache.article(user)
-    article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation_version)
-    if future is not None and (comments := part_or_none(future)) is not None:
-        page_cache.share(article, comments, user)
+
+    def get_article() -> Article:
+        cached = None if version or moderation_version else page_cache.article(user)
+        return cached or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation_version)
+
+    def get_comments() -> ThreadPage:
+        return board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)
+
+    article, comments = thread_reading.fetch(page_cache, user, get_article, get_comments)
     return own_writes.complete(article), comments  # `complete` merges in the visitor's newer changes.
 
 

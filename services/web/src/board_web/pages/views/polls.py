@@ -44,11 +44,18 @@ def _with_names(article_id: int, user: User | None) -> board.Json:
     return poll
 
 
-def for_page(request: HttpRequest, article_id: int) -> board.Json | None:
-    """Return what `_poll.html` shows, or None if the poll cannot be fetched, so that the rest of the post is still shown."""
+def results(article_id: int, user: User | None) -> board.Json | None:
+    """Return the poll with its voters' names, or None if it cannot be fetched, so that the rest of the post is still shown."""
     try:
-        poll = _with_names(article_id, user_of(request))
+        return _with_names(article_id, user)
     except (Refused, Unavailable):
+        return None
+
+
+def for_page(request: HttpRequest, article_id: int) -> board.Json | None:
+    """Return what `_poll.html` shows, or None if the poll cannot be fetched."""
+    poll = results(article_id, user_of(request))
+    if poll is None:
         return None
     return poll | {
         "closes_at": poll["closes_at"] and datetime.fromisoformat(poll["closes_at"]),

@@ -1,0 +1,51 @@
+"""The REST route for a thread that is ready to show: a post with a page of its comments."""
+
+from board_rules.thread_query import ThreadQuery
+from django.http import HttpResponse
+from drf_spectacular.utils import extend_schema
+from rest_framework.renderers import JSONRenderer
+from rest_framework.request import Request
+from servicekit.rest.parsing import query_of
+
+from board_web.accounts.models import User
+from board_web.app_api import thread_output
+from board_web.caching.hot_posts import PageView
+from board_web.clients import board
+from board_web.pages import thread_reading
+from board_web.pages.api import ReaderView
+from board_web.pages.views import polls
+from board_web.ui.reading import reader_of
+
+
+class ThreadView(ReaderView):
+    @extend_schema(operation_id="threads_retrieve", parameters=[ThreadQuery], responses=thread_output.ThreadPageOutput)
+    def get(self, request: Request, article_id: int) -> HttpResponse:
+        """A post and a page of its comments, with names, HTML, and the caller's like and blocks.
+
+        It includes every write that has been acknowledged. It neither counts a view nor marks the thread as read.
+        410 for a deleted post, 404 for one on a board that the caller may not read, and 403 for a hidden one, except for its
+        author and staff.
+        """
+        query = query_of(request, ThreadQuery)
+        user = reader_of(request._request)
+        is_staff = user is not None and user.is_staff
+        cache = PageView(article_id, query["cursor"], is_staff=is_staff, api_query=tuple(query.items()))
+        article, comments = thread_reading.fetch(
+            cache,
+            user,
+            get_article=lambda: cache.article(user) or board.current_article(article_id, user),
+            get_comments=lambda: board.comments(article_id, user=user, **query),
+        )
+        thread = thread_reading.for_reader(article, comments, user)
+        if user is None:
+            article["liked"] = False
+            response = cache.page_for_guest(thread.guest_cache_key(), lambda: _render(thread, None))
+        else:
+            response = _render(thread, user)
+        response["Content-Type"] = JSONRenderer.media_type
+        return response
+
+
+def _render(thread: thread_reading.Thread, user: User | None) -> HttpResponse:
+    poll = polls.results(int(thread.article["id"]), user) if thread.article.get("has_poll") else None
+    return HttpResponse(JSONRenderer().render(thread_output.as_json(thread, poll)))

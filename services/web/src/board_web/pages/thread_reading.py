@@ -1,0 +1,65 @@
+"""Fetches a post with a page of its comments, and decides what one reader sees of them, for the page and for the REST API."""
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+
+from board_web.accounts.models import User
+from board_web.caching.hot_posts import PageView
+from board_web.clients.http import part, part_or_none
+from board_web.clients.schemas import Article, Comment, ThreadPage
+from board_web.pages.read_counts import add_views
+from board_web.saved.posts import saved_and_blocked
+from board_web.ui import people
+
+
+@dataclass(frozen=True)
+class Thread:
+    """A post and a page of comments, with their writers' names and the reader's blocks."""
+
+    article: Article
+    comments: ThreadPage | None  # None while the comment service is down.
+    texts: list[Article | Comment]  # The post, and then the comments.
+    is_saved: bool
+    is_closed: bool  # Whether the post takes no comment from this reader.
+
+    def guest_cache_key(self) -> Hashable:
+        """Return what guests see besides the services' responses: the view count, and the writers' names and pictures."""
+        return self.article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in self.texts)
+
+
+def fetch(
+    cache: PageView, user: User | None, get_article: Callable[[], Article], get_comments: Callable[[], ThreadPage]
+) -> tuple[Article, ThreadPage | None]:
+    """Get the post and, unless they are cached, its comments concurrently. Raises Refused or Unavailable."""
+    comments = cache.comments()
+    if comments is not None:
+        return get_article(), comments
+    future = part(get_comments)
+    article = get_article()
+    comments = part_or_none(future)
+    if comments is not None:
+        cache.share(article, comments, user)
+    return article, comments
+
+
+def for_reader(article: Article, comments: ThreadPage | None, user: User | None) -> Thread:
+    """Add what only the web service knows to the texts, in a fixed number of queries.
+
+    The comments of blocked people lose their content. Their posts keep it, because the reader has asked for this very post.
+    """
+    comment_items = comments["items"] if comments is not None else []
+    texts: list[Article | Comment] = [article, *comment_items]
+    add_views([article], user)
+    is_saved, blocked_ids = saved_and_blocked(user, int(article["id"]))
+    people.add_names(texts, user)
+    article["is_blocked"] = article["writer_id"] in blocked_ids
+    if article.get("is_emptied"):
+        article["has_poll"] = False
+    for comment in comment_items:
+        # A mark on a deleted comment would reveal who wrote it.
+        comment["is_blocked"] = comment["writer_id"] in blocked_ids and not comment["deleted"]
+        if comment["is_blocked"]:
+            comment["content"] = ""
+    is_staff = user is not None and user.is_staff
+    is_closed = bool(article.get("hidden_reason") or (article.get("locked") and not is_staff))
+    return Thread(article, comments, texts, is_saved, is_closed)
