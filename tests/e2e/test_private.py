@@ -39,6 +39,7 @@ SHOWN = {
     *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
     *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>", "web /v1/home"),
+    "web /v1/threads/<id:article_id>",
 }
 SHOWN |= {f"forwarded {route}" for route in SHOWN if not route.startswith("web ")}
 Routes = dict[tuple[str, str], bool]

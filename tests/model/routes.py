@@ -85,6 +85,7 @@ QUERIES = {
     "web /a/{article_id}/comments": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
     "web /v1/home": "?page_size=4",
+    "web /v1/threads/{article_id}": "?page_size=4",
     "article /v1/articles": "?page_size=4",
     "read-view /v1/articles": "?page_size=4",
     "comment /v1/comments": "?article_id={article_id}&page_size=4",
@@ -225,6 +226,7 @@ def _the_comment(visit: Visit) -> set[str]:
 # Routes that have to show these markers.
 SHOWING: dict[str, Callable[[Visit], set[str]]] = {
     "web /a/{article_id}": _post_page,
+    "web /v1/threads/{article_id}": _post_page,
     "web /a/{article_id}/comments": lambda visit: _quotable(visit, visit.post),
     "web /c/{comment_id}/reply": lambda visit: _quotable(visit, visit.text) & _the_comment(visit),
     "web /b/{slug}": lambda visit: {visit.post.board.description} & _boards(visit),
@@ -256,7 +258,7 @@ SEARCHES = {"web /search", "search /v1/search"}
 ATTENDANCE = "web /a/{article_id}/votes.csv"
 # They concern one post and nothing else, so the name or id of somebody who has only voted in it betrays the vote.
 ABOUT_ONE_POST = {
-    *_routes("web", "/a/{article_id} /a/{article_id}/votes.csv /console/journey/{article_id}"),
+    *_routes("web", "/a/{article_id} /a/{article_id}/votes.csv /console/journey/{article_id} /v1/threads/{article_id}"),
     *_routes("article", "/v1/articles/{article_id} /v1/articles/{article_id}/poll /v1/articles/states /v1/outbox"),
     "read-view /v1/articles/{article_id}",
 }

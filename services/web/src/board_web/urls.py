@@ -17,6 +17,7 @@ urlpatterns = [
     path("", include("board_web.pictures.urls")),
     path("", include("board_web.members.urls")),
     path("", include("board_web.saved.urls")),
+    path("", include("board_web.app_api.urls")),
     path("", include("board_web.discovery.urls")),
     path("", include("board_web.api_docs.urls")),
     path("", include("board_web.learn.urls")),

@@ -24,6 +24,7 @@ TAGS = (
         "Comments",
         gettext_noop("Comment on a post, reply, and read a thread."),
         (
+            "get /v1/threads/*",
             "* /v1/comments",
             "* /v1/comments/{comment_id}",
             "* /v1/comments/*/place",
