@@ -17,6 +17,7 @@ from rest_framework.permissions import IsAdminUser, IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest import service_key
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, StringField, TimeField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
@@ -284,8 +285,10 @@ class MuteView(OwnView):
 class BlocksView(OwnView):
     @extend_schema(request=BlocksInput, responses={204: None})
     def put(self, request: Request) -> Response:
-        """Replace the caller's list of blocked users. The web service overwrites this list after each change on its pages."""
-        services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]))
+        """Replace the caller's list of blocked users. The pages and the board's other routes follow after a moment."""
+        # The key grants nothing here, so it is not checked. During an outage of Valkey, web's key may not match.
+        by_web = service_key.META_NAME in request.META
+        services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]), by_web=by_web)
         return Response(status=204)
 
 

@@ -1,4 +1,4 @@
-"""The internal REST API through which the web service collects notifications for mail, and sends the list of staff."""
+"""The internal REST API through which the web service collects mail and changes of blocks, and sends the list of staff."""
 
 from typing import Any
 
@@ -11,9 +11,9 @@ from rest_framework.views import APIView
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.rest import service_key
 from servicekit.rest.fields import IdField, IdInputField, TimeField
-from servicekit.rest.parsing import body_of
+from servicekit.rest.parsing import body_of, query_of
 
-from notification import mail_queue, reports
+from notification import block_changes, mail_queue, reports
 from notification.models import Notification, Priority
 
 BATCH = 500
@@ -88,4 +88,36 @@ class MailQueueView(APIView):
         ids = body_of(request, CollectedInput)["ids"]
         with write_lock():  # Serializes the writers on SQLite, and does nothing on PostgreSQL.
             Notification.objects.filter(id__in=ids).update(mail_priority=None)  # None takes them out of the mail queue.
+        return Response(status=204)
+
+
+class BlockChangesQuery(serializers.Serializer[Any]):
+    member_id = IdField(required=False)
+
+
+class BlockChangeOutput(serializers.Serializer[Any]):
+    id = IdField()
+    member_id = IdField()
+    blocked_id = IdField()
+    is_blocked = serializers.BooleanField()
+
+
+class BlockChangeListOutput(serializers.Serializer[Any]):
+    items = BlockChangeOutput(many=True)
+
+
+class BlockChangesView(APIView):
+    """The blocks that programs have set or lifted at this service's own port. Each stays here until it is acknowledged."""
+
+    permission_classes = (HasServiceKey,)
+
+    @extend_schema(parameters=[BlockChangesQuery], responses=BlockChangeListOutput)
+    def get(self, request: Request) -> Response:
+        changes = block_changes.next_batch(**query_of(request, BlockChangesQuery))
+        return Response(BlockChangeListOutput({"items": changes}).data)
+
+    @extend_schema(request=CollectedInput, responses={204: None})
+    def post(self, request: Request) -> Response:
+        """Acknowledge these changes."""
+        block_changes.acknowledge(body_of(request, CollectedInput)["ids"])
         return Response(status=204)

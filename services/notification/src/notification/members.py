@@ -10,6 +10,7 @@ from notification.models import (
     COMMENT,
     NAME_MAX,
     Block,
+    BlockChange,
     Broadcast,
     Follow,
     Kind,
@@ -72,6 +73,7 @@ def erase_member(member_id: int) -> None:
     Broadcast.objects.filter(actor_id=member_id).update(actor_id=0)
     Staff.objects.filter(id=member_id).delete()
     Mute.objects.filter(member_id=member_id).delete()
+    BlockChange.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
     Block.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
     Mention.objects.filter(text__writer_id=member_id).delete()
     texts = Text.objects.filter(writer_id=member_id)

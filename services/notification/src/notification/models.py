@@ -195,6 +195,17 @@ class Block(models.Model):
         constraints = (models.UniqueConstraint(fields=("member_id", "blocked_id"), name="block_once"),)
 
 
+class BlockChange(models.Model):
+    """A block that a program has set or lifted at this service's own port. It is deleted once the web service has it."""
+
+    member_id = models.BigIntegerField(db_index=True)
+    blocked_id = models.BigIntegerField()
+    is_blocked = models.BooleanField()
+
+    class Meta:
+        db_table = "block_change"
+
+
 class Follow(models.Model):
     """A member's choice about a thread or a board. Without one, they follow the threads in which they have written."""
 
