@@ -95,6 +95,34 @@ def test_comment_appears_in_the_badge_and_the_list_which_links_to_it(own_board: 
     assert (len(exported["notifications"]), exported["mutes"]) == (4, [{"article_id": muted}])
 
 
+def test_an_app_reads_a_thread_marks_it_and_blocks_at_either_port(own_board: EmbeddedBoard) -> None:
+    minji, jun = Member(own_board), Member(own_board)
+    post = jun.post(f"@{minji.name}")
+
+    def on_home() -> dict[str, Any]:
+        return next((item for item in minji.ask("web", "GET", "home")["items"] if item["id"] == post), {})
+
+    wait_until(lambda: on_home().get("is_unread") and minji.all(), "the post and its mention")
+    assert minji.ask("web", "PUT", f"threads/{post}/read", {})["unread"] == 0
+    assert not on_home()["is_unread"]
+    comment_ids = [jun.comment(post), jun.comment(post)]
+    minji.ask("web", "PUT", f"articles/{post}/likes/me")
+    thread = minji.ask("web", "GET", f"threads/{post}?order=newest")
+    assert [comment["id"] for comment in thread["comments"]] == comment_ids[::-1]
+    assert (thread["article"]["writer_name"], thread["article"]["is_liked"]) == (jun.name, True)
+    wait_until(lambda: on_home()["new_comments"] == 2, "the new comments")
+    minji.ask("web", "PUT", f"threads/{post}/read", {})
+    assert on_home()["new_comments"] == 0
+
+    jun_id = thread["article"]["writer_id"]
+    minji.ask("notification", "PUT", "blocks", {"user_ids": [jun_id]})
+    wait_until(lambda: jun.name in minji.get("/settings/blocks").text, "the block on the page")
+    assert on_home() == {}
+    minji.ask("web", "DELETE", f"blocks/{jun_id}")
+    assert on_home()
+    assert not minji.all()[0]["article_blocked"]
+
+
 def test_verify_passes_after_a_member_blocks_another(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = jun.ask("article", "POST", "articles", {"board_id": "1", "title": "제목", "content": f"@{minji.name} 보세요"})["id"]

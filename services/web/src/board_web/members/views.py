@@ -20,6 +20,7 @@ from board_web.pictures.receiving import require_whole
 from board_web.pictures.refusals import NotTaken
 from board_web.ui.errors import nobody
 from board_web.ui.forms import Form, TextField
+from board_web.ui.reading import accepts_tokens, reader_of
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, signed_in
 
@@ -63,9 +64,11 @@ def suggest(request: HttpRequest) -> HttpResponse:
     return JsonResponse({"names": finding.suggestions(_query(request))})
 
 
+@accepts_tokens
 @require_safe
 def show_picture(request: HttpRequest, user_id: int, picture_hash: str) -> HttpResponse:
-    owners = User.objects.all() if request.user.is_staff else finding.active()
+    reader = reader_of(request)
+    owners = User.objects.all() if reader is not None and reader.is_staff else finding.active()
     profile = get_object_or_404(Profile, user__in=owners.filter(id=user_id), picture_hash=picture_hash)
     return HttpResponse(bytes(profile.picture), content_type="image/webp", headers={"Cache-Control": "private, max-age=3600"})
 

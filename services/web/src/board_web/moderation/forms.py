@@ -10,6 +10,7 @@ from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 
 from board_web.moderation.models import NOTE_MAX, Reason
+from board_web.moderation.reports import lacks_note
 from board_web.ui.forms import Form, LineField, ReasonForm
 
 CHOOSE = _("Choose one of these.")
@@ -30,7 +31,7 @@ class ReportForm(Form):
 
     def clean_note(self) -> str:
         note: str = self.cleaned_data["note"]
-        if self.cleaned_data.get("reason") == Reason.OTHER and not note:
+        if lacks_note(self.cleaned_data.get("reason"), note):
             raise forms.ValidationError(_("Tell staff what is wrong."))
         return note
 

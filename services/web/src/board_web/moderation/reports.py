@@ -55,6 +55,16 @@ class Case:
         return "" if self.reason == Reason.OTHER else str(self.reason.label)
 
 
+def may_report(user: User, subject: Mapping[str, Any]) -> bool:
+    """Members cannot report their own texts."""
+    return int(subject["writer_id"]) != user.id
+
+
+def lacks_note(reason: str | None, note: str) -> bool:
+    """The reason OTHER tells staff nothing without a note."""
+    return reason == Reason.OTHER and not note
+
+
 def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, Any] | None = None) -> bool:
     """Return whether the member has an open report about this item; with `subject`, about that version of its text."""
     own_reports = _open().filter(reporter=user, kind=kind, subject_id=subject_id)

@@ -8,19 +8,22 @@ import logging
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
+from board_rules.blocks import CHANGES_CHANNEL
 from django.db import Error, connection, transaction
+from servicekit.outbox.waking import WakeupListener
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients.http import Refused
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.notifications import service
+from board_web.notifications import block_collector, service
 from board_web.notifications.models import ChangedBlocks
 
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
+_POLL_SECONDS = 60.0  # Polling for the changes of programs only covers lost wake-ups.
 # Lists are sent one at a time, or an older one could arrive last.
 _sending = threading.Lock()
 _has_failed = threading.Event()  # Wakes up the retry thread.
@@ -29,10 +32,12 @@ _has_failed = threading.Event()  # Wakes up the retry thread.
 @contextmanager
 def changing(user: User) -> Iterator[None]:
     """Wrap a change of this member's blocks in a transaction, and send the new list afterwards."""
+    # What a program has sent to the notification service came earlier, and must not undo this change later.
+    with suppress(Refused, Unavailable):
+        block_collector.collect(user)
     with transaction.atomic():
         yield
-        ChangedBlocks.objects.filter(user=user).delete()
-        ChangedBlocks.objects.create(user=user)  # A new id, so that a `send` in progress does not clear this change.
+        ChangedBlocks.mark(user)
     try:
         send(user)
     except (Refused, Unavailable):
@@ -66,8 +71,25 @@ def send_all() -> bool:
     return is_done
 
 
+def _keep_collecting() -> None:
+    """Collect the changes of programs after the start and after each wake-up. Failures are retried with exponential backoff."""
+    listener = WakeupListener(CHANGES_CHANNEL)
+    wait_seconds = RETRY_SECONDS
+    while True:
+        if listener.wait(wait_seconds):
+            wait_seconds = RETRY_SECONDS
+        try:
+            while block_collector.collect():
+                _has_failed.set()  # The retry thread sends the resulting lists.
+            wait_seconds = _POLL_SECONDS
+        except (Refused, Unavailable, Error) as error:
+            log.debug("the changes of blocks were not collected, will retry: %s", error)
+            wait_seconds = min(2 * wait_seconds, _POLL_SECONDS)
+        connection.close()
+
+
 def follow() -> None:
-    """Start the thread that sends the changes left by an earlier process, and retries later failures."""
+    """Start a thread that sends pending changes, also those of an earlier process, and one that collects those of programs."""
 
     def run() -> None:
         while _has_failed.wait():
@@ -79,3 +101,4 @@ def follow() -> None:
 
     _has_failed.set()  # Makes the thread begin with a pass.
     threading.Thread(target=run, name="blocks", daemon=True).start()
+    threading.Thread(target=_keep_collecting, name="block collector", daemon=True).start()

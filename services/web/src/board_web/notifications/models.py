@@ -12,3 +12,9 @@ class ChangedBlocks(models.Model):
 
     class Meta:
         db_table = "changed_blocks"
+
+    @classmethod
+    def mark(cls, user: User) -> None:
+        """Replace the member's row. It gets a new id, so that sending an earlier list does not clear this change."""
+        cls.objects.filter(user=user).delete()
+        cls.objects.create(user=user)

@@ -45,7 +45,14 @@ def mute_set(user: User, article_id: int, *, muted: bool) -> None:
 
 
 def blocks_set(user: User, blocked_ids: list[str]) -> None:
-    _ask(user, "PUT", "blocks", body={"user_ids": blocked_ids})
+    """Replace the service's copy. The service key tells it that this list is web's own, and need not be handed back."""
+    url = f"{settings.NOTIFICATION_URL}/v1/blocks"
+    ask("PUT", url, user=user, body={"user_ids": blocked_ids}, headers=service_key.headers())
+
+
+def put_with_token(authorization: str, path: str, body: Json) -> Any:
+    """Pass on a program's request with its own Authorization header, which works for a token without an account too."""
+    return ask("PUT", f"{settings.NOTIFICATION_URL}/v1/{path}", body=body, headers={"Authorization": authorization}).body
 
 
 def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts:  # Marks them as read.

@@ -56,6 +56,21 @@ def since_of(request: HttpRequest) -> str | None:  # The `?since=` parameter, if
     return text if _TIME.fullmatch(text) else None
 
 
+def _seen_now(article: Article, comments: ThreadPage) -> Seen:
+    times = [article["created_at"], article.get("last_comment_at") or ""]
+    times += [comment["created_at"] for comment in comments["items"]]
+    if previous_visit := article.get("seen"):
+        times.append(previous_visit.until)
+    return Seen(comments["comment_count"], max(times))
+
+
+def record_visit(user: User, article: Article, comments: ThreadPage) -> None:
+    """Note that the member has opened the post, unless nothing has changed since its `seen`, their previous visit."""
+    this_visit = _seen_now(article, comments)
+    if this_visit != article.get("seen"):
+        visits.note(user.id, int(article["id"]), this_visit)
+
+
 def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
     """Set `is_new` on a page's comments and record the visit. Call `read_counts.add_views` first, which sets `seen`.
 
@@ -64,12 +79,9 @@ def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPa
     seen: Seen | None = article.get("seen")
     since = since_of(request) or (seen.until if seen is not None else None)
     reader_id = str(user.id)
-    times = [comment["created_at"] for comment in comments["items"]]
-    until = max(article["created_at"], article.get("last_comment_at") or "", seen.until if seen is not None else "", *times)
+    until = _seen_now(article, comments).until
     if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):  # A prefetch is not a visit.
-        this_visit = Seen(comments["comment_count"], until)
-        if this_visit != seen:
-            visits.note(user.id, int(article["id"]), this_visit)
+        record_visit(user, article, comments)
     if since is None or since >= until:
         return {}
     new_items = [item for item in comments["items"] if item["created_at"] > since and item["writer_id"] != reader_id]

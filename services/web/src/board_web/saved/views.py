@@ -13,7 +13,6 @@ from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pictures import thumbnails
 from board_web.saved import posts
-from board_web.ui import people
 from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import see_other
 from board_web.ui.signed_in import signed_in
@@ -28,10 +27,8 @@ def save(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method == "POST" and request.POST.get("saved") == "0":
         posts.remove(user, article_id)
     elif request.method == "POST":
-        # Ask the article service for the post. That raises Refused if the post does not exist or this user may not read it.
-        board.article(article_id, user=user)
         try:
-            posts.save(user, article_id)
+            posts.save_readable(user, article_id)
         except posts.TooManySaved:
             return _list(request, user, None, is_full=True)
     if "before" in request.POST:  # The form is on the list, whose page cursor is `before`. Return to that page.
@@ -56,11 +53,8 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
         return see_other(reverse("saved:list"))
     ids = [str(bookmark.article_id) for bookmark in saved[:ROWS]]
     # The fetched posts may lag behind, so `OwnWrites` merges in this user's own latest changes.
-    found, blocked = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else []), ids_blocked_by(user)
-    shown = {
-        post["id"]: post | {"board": board.boards.by_id(post["board_id"])} for post in found if post["writer_id"] not in blocked
-    }
-    people.add_names(shown.values())
+    found = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else [])
+    shown = posts.shown_by_id(found, ids_blocked_by(user))
     thumbnails.drop_unavailable(shown.values())
     context = {
         "rows": [(article_id, shown.get(article_id)) for article_id in ids],

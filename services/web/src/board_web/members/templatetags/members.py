@@ -7,6 +7,7 @@ from servicekit.db.plain_sql import rows
 
 from board_web.accounts.models import User
 from board_web.markup.direction import one_line
+from board_web.members.visibility import visible_profile
 from board_web.ui import people
 
 register = template.Library()
@@ -14,8 +15,7 @@ register = template.Library()
 
 @register.inclusion_tag("members/_card.html")
 def profile_card(person: User, reader: Any, with_name: bool = False) -> dict[str, Any]:
-    """Only staff see the profile of a suspended account, which may be the spam that it was suspended for."""
-    profile = getattr(person, "profile", None) if person.is_active or reader.is_staff else None
+    profile = visible_profile(person, to_staff=reader.is_staff)
     lines = [one_line(line) for line in profile.about.splitlines() if line.strip()] if profile else []
     avatar = people.avatar(person.id, person.name, profile.picture_hash if profile else "")
     return {"person": person, "avatar": avatar, "lines": lines, "profile": profile, "reader": reader, "with_name": with_name}

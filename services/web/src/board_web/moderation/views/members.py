@@ -47,7 +47,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         signed_text = shown.sign(subject, user, kind, subject_id)
     context = {"subject": subject, "back": back, "shown": signed_text}
     form = ReportForm(request.POST if request.method == "POST" else None)
-    if subject["writer_id"] == str(user.id):  # Members cannot report their own texts.
+    if not reports.may_report(user, subject):
         return render(request, "moderation/reported.html", context | {"is_mine": True})
     if form.is_valid():
         try:
@@ -75,7 +75,7 @@ def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
     if request.method == "POST" and request.POST.get("blocked") == "0":
         with changing(user):  # A transaction, after which the new list is sent to the notification service.
             blocks.unblock(user, person)
-    elif request.method == "POST" and person != user:
+    elif request.method == "POST" and blocks.blockable_by(user).contains(person):
         try:
             with changing(user):
                 blocks.block(user, person)
