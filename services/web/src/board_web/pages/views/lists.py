@@ -26,6 +26,7 @@ from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, ScoreWeights
+from board_web.members.visibility import is_visible
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
@@ -273,8 +274,8 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
         person = former_names.owner_of(name)
-        if person is None or (person.is_waiting and not request.user.is_staff):
-            return nobody(request)  # A 404 page. Only staff may know of accounts that are waiting for approval.
+        if person is None or not is_visible(person, to_staff=request.user.is_staff):
+            return nobody(request)  # A 404 page.
         if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
             return render(request, "pages/person_blocked.html", {"person": person, "is_blocked": True})
         return view(request, person, request.GET.get("before"))
