@@ -22,12 +22,17 @@ QUIET_SHARE, QUIET_WAIT_SECONDS = 0.06, 180
 TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습니다. `acks=all`은 https://example.org/{number} 에 있습니다."
 ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
 BOUNDS = {ROW.format(reader="a guest", unit="x /livez"): 8.5, ROW.format(reader="a member", unit="x /livez"): 11.5}
+THREAD_ROW = "CPU of /v1/threads with 100 comments for {reader}, all processes, x the post's page"
+BOUNDS |= {THREAD_ROW.format(reader=reader): 1.0 for reader in ("a guest", "a member", "a lone member")}
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     web = board.urls["web"]
-    address, found = f"{web}/a/{create_discussed_post(board)}", []
+    article_id = create_discussed_post(board)
+    address, found = f"{web}/a/{article_id}", []
+    thread_address = f"{web}/v1/threads/{article_id}?page_size={COMMENTS}"
     readers = {"a guest": guest_session(), "a member": member_session(board)}
+    apps = {"a guest": guest_session(), "a member": _token_session(board)}
     pids = process_trees(process["pid"] for process in board.processes().values())
     wait_until_idle(pids)
     for _ in range(rounds + 1):
@@ -38,10 +43,15 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
                 request_cpu_ms(pids, session, address),
             )
             figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}
+            figures[THREAD_ROW.format(reader=reader)] = request_cpu_ms(pids, apps[reader], thread_address) / cost
         found.append(figures)
     alone = request_cpu_ms(pids, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
+    app_alone = request_cpu_ms(pids, apps["a member"], thread_address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
+    found.append(
+        {ROW.format(reader="a lone member", unit="ms"): alone, THREAD_ROW.format(reader="a lone member"): app_alone / alone}
+    )
     # The first round fills caches and opens connections.
-    return [*found[1:], {ROW.format(reader="a lone member", unit="ms"): alone}]
+    return found[1:]
 
 
 def create_discussed_post(board: EmbeddedBoard) -> str:
@@ -66,6 +76,13 @@ def member_session(board: EmbeddedBoard) -> requests.Session:
     assert token is not None, "there is no form to sign up"
     form = {"csrfmiddlewaretoken": token[1], "name": f"reader-{secrets.token_hex(4)}", "password": secrets.token_urlsafe(12)}
     assert 'action="/logout"' in session.post(address, form, timeout=TIMEOUT_SECONDS).text, "the member is not logged in"
+    return session
+
+
+def _token_session(board: EmbeddedBoard) -> requests.Session:
+    session = guest_session()
+    token = board.must("token", "app-reader").strip()
+    session.headers["Authorization"] = f"Bearer {token}"
     return session
 
 
