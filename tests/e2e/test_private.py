@@ -39,7 +39,7 @@ SHOWN = {
     *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
     *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>", "web /v1/home"),
-    "web /v1/threads/<id:article_id>",
+    *("web /v1/threads/<id:article_id>", "web /v1/saved"),
 }
 SHOWN |= {f"forwarded {route}" for route in SHOWN if not route.startswith("web ")}
 Routes = dict[tuple[str, str], bool]
@@ -68,6 +68,8 @@ def test_the_boards_address_serves_exactly_the_declared_routes(board: EmbeddedBo
             continue
         path = re.sub(r"<.*?>", "1", route)
         public = public_path(service, path)
+        if public is None and service == "notification" and public_path("web", path):
+            continue  # Web serves blocks and read marks at the board's address, and passes them on.
         if public is None:
             assert service != "web", f"the chart's Ingress publishes {route}, so add it to web's `routes`"
             assert trace(board.urls["web"] + path) == trace(f"{board.urls['web']}/{service}{path}") == (404, None), route

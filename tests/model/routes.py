@@ -86,6 +86,7 @@ QUERIES = {
     "search /v1/search": "?q={word}&page_size=4",
     "web /v1/home": "?page_size=4",
     "web /v1/threads/{article_id}": "?page_size=4",
+    "web /v1/members": "?ids={user_id}",
     "article /v1/articles": "?page_size=4",
     "read-view /v1/articles": "?page_size=4",
     "comment /v1/comments": "?article_id={article_id}&page_size=4",
@@ -233,6 +234,7 @@ SHOWING: dict[str, Callable[[Visit], set[str]]] = {
     "web /search": lambda visit: _found(visit, unless_blocked=True),
     "web /u/{name}/comments": _latest_comment,
     "web /saved": _saved,
+    "web /v1/saved": _saved,
     "web /notifications": _bell,
     "web /mod": _queue,
     "web /console/journey/{article_id}": _journey,
@@ -293,7 +295,7 @@ FOR_STAFF = {
         /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
         /console/actions/reset/{group} /console/actions/send/{topic}""",
     ),
-    *_routes("notification", "/v1/notices/{article_id} /v1/internal/mail"),
+    *_routes("notification", "/v1/notices/{article_id} /v1/internal/blocks /v1/internal/mail"),
 }
 
 # They may show whatever their reader may read.
@@ -325,6 +327,8 @@ WITHOUT_TEXTS = {
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
         /mod/boards/{slug}/position /mod/sign-up/invitations/{invitation_id}/revoke /learn /learn/{number} /console/drills
+        /v1/members /v1/members/{user_id} /v1/blocks /v1/blocks/{user_id} /v1/reports /v1/saved/{article_id}
+        /v1/threads/{article_id}/read
         /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset} /console/actions""",
     ),
     *_routes(

@@ -15,7 +15,7 @@ from board_web.clients.http import Refused
 
 POSTS_SEARCHED = 50
 # The writes that may have real ids in their paths, because they harm nobody's text.
-HARMLESS_WRITES = ("/likes/me", "/views", "/v1/mutes/", "/v1/follows/", "/v1/threads/")
+HARMLESS_WRITES = ("/likes/me", "/views", "/v1/mutes/", "/v1/follows/", "/v1/threads/", "/v1/saved/")
 
 
 @dataclass
@@ -82,6 +82,7 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         "notifications_read_create": {},
         "notifications_seen_create": {},
         "thread_read": {},
+        "reports_create": {"kind": "article", "subject_id": "1", "reason": "spam"},
         "boards_create": {"slug": "books", "name_ko": "책", "name_en": "Books"},
         "deletion_policy_update": {"keeps_comments": True},
         "boards_partial_update": {"description": "What we are reading."},
@@ -98,6 +99,8 @@ def _parameters(operation: Operation, ids: Ids) -> dict[str, str | None]:
         values["article_id"] = ids.article_with_poll
     if operation.path.startswith("/v1/follows/boards/"):
         values["subject_id"] = ids.board
+    if operation.path.startswith("/v1/members"):
+        values["ids"] = values["user_id"] = ids.writer
     # A writer's other lists are for that person and staff.
     if operation.fields["x-service"] in ("read-view", "comment"):
         values["writer_id"] = ids.writer

@@ -35,12 +35,21 @@ TAGS = (
     Tag(
         "Lists and search",
         gettext_noop("Boards, posts with their names and counts, popular posts and search."),
-        ("get /v1/boards", "* /v1/home", "* /read-view/*", "* /v1/popular", "* /v1/search", "* /v1/site", "* /v1/changes"),
+        (
+            "get /v1/boards",
+            "* /v1/home",
+            "* /read-view/*",
+            "* /v1/popular",
+            "* /v1/search",
+            "* /v1/members*",
+            "* /v1/site",
+            "* /v1/changes",
+        ),
     ),
     Tag(
         "Reactions",
         gettext_noop("Likes, views and polls."),
-        ("* /v1/articles/*/likes*", "* /v1/articles/*/views", "* /v1/articles/*/poll", "*/votes/me"),
+        ("* /v1/articles/*/likes*", "* /v1/articles/*/views", "* /v1/articles/*/poll", "*/votes/me", "* /v1/saved*"),
     ),
     Tag(
         "Accounts",
@@ -52,13 +61,14 @@ TAGS = (
     Tag(
         "Notifications",
         gettext_noop("Read notifications, and choose what to follow."),
-        ("* /v1/notifications*", "* /v1/follows*", "* /v1/mutes*", "* /v1/threads/*", "* /v1/blocks"),
+        ("* /v1/notifications*", "* /v1/follows*", "* /v1/mutes*", "* /v1/threads/*", "* /v1/blocks*"),
     ),
     Tag(
         "Moderation",
         gettext_noop("What staff decide, and the public log of it."),
         (
             "* /v1/boards*",
+            "* /v1/reports",
             "*/hidden",
             "*/locked",
             "*/pinned",
