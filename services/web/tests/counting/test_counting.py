@@ -173,6 +173,16 @@ def test_reader_is_identified_by_account_or_by_browser_and_address() -> None:
     assert len({same, *map(reading.reader_of, others)}) == 5
 
 
+@pytest.mark.parametrize("model", ["CUBOT X30", "de-de; M bot 60 Build/NRD90M", "Spider 8", "X30) [FBMF/CUBOT;FBBD/CUBOT] (wv"])
+def test_a_phone_with_a_name_like_a_bot_is_counted(client: Redis, counter: writing.ViewCounter, model: str) -> None:
+    readers = reading.Readers()
+    phone = f"Mozilla/5.0 (Linux; Android 10; {model}) Chrome/120.0 Mobile Safari/537.36"
+    readers.reads(request(agent=f"{phone} (compatible; Googlebot/2.1)"), ARTICLE + 1)
+    readers.reads(request(agent=phone), ARTICLE)
+    wait_until(counter.write_batch, "the view to arrive")
+    assert counts() == {ARTICLE: (1, 1)}
+
+
 def test_bots_and_prefetches_are_not_counted(client: Redis, counter: writing.ViewCounter) -> None:
     readers = reading.Readers()
     for agent in ("Googlebot/2.1", "my-crawler", "Baiduspider"):

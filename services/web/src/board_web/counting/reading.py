@@ -16,6 +16,11 @@ log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
 BACKOFF_SECONDS = 2.0  # How long counting pauses after a failure.
 BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)  # Matches the User-Agent of crawlers.
+# A phone's model may match too, as CUBOT X30, M bot 60 and Spider 8 do. It follows the Android version and perhaps a locale.
+# A crawler that poses as a phone names itself elsewhere. Apps also repeat the maker, in places of their own.
+_PHONE_MODEL = re.compile(
+    r"Android[ \d.]{0,12};(?: ?[a-z]{2}(?:[-_]\w{2,4}){0,2};)?[\w +-]{1,60}(?=[;)]|Build/)|\bcubot", re.IGNORECASE
+)
 
 
 class Readers:
@@ -34,7 +39,7 @@ class Readers:
     def count(self, request: HttpRequest, article_id: int) -> None:
         """Count a view by this request's sender, unless it comes from a bot or a prefetch."""
         headers = request.headers
-        if BOT.search(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
+        if _is_bot(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
             return
         with self._lock:
             if self._thread is None:
@@ -54,6 +59,10 @@ class Readers:
             except RedisError as error:
                 log.warning("views are not counted: %s", error)
                 time.sleep(BACKOFF_SECONDS)
+
+
+def _is_bot(user_agent: str) -> bool:
+    return BOT.search(_PHONE_MODEL.sub("", user_agent)) is not None
 
 
 def reader_of(request: HttpRequest) -> str:
