@@ -1,5 +1,6 @@
 """The routes below /api while services fail, and on a club's board. tests/browser/test_api_page.py uses real services."""
 
+import json
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -12,6 +13,7 @@ from board_web.clients import http
 from board_web.gateway import routes
 from board_web.pages.middleware import POLICY
 from page_visitor import Visitor
+from waiting import wait_until
 
 POPULAR = {"paths": {"/v1/popular": {"get": {"operationId": "popular_retrieve"}}}}
 
@@ -49,14 +51,18 @@ def test_a_service_is_missing_only_until_it_has_responded_once(guest: Visitor, s
     assert openapi(guest) == whole
 
 
-def test_the_document_does_not_wait_for_a_service_that_hangs(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
-    released = threading.Event()
-    monkeypatch.setattr(sources, "_fetch", lambda service: released.wait())
+def test_a_slow_service_gives_503_until_its_document_has_arrived(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    permits = threading.Semaphore(0)
+    monkeypatch.setattr(sources, "_fetch", lambda service: permits.acquire() and json.dumps(POPULAR))
     monkeypatch.setattr(http, "PAGE_TIMEOUT_SECONDS", 0.05)
     try:
-        assert openapi(guest)["x-missing-services"] == ["popular"]
+        refusal = guest.get("/api/openapi.json").response
+        assert refusal.status_code == 503 and "Retry-After" in refusal and "popular" in refusal.json()["title"]
+        permits.release()  # Only the first fetch ends, and every later one hangs.
+        wait_until(lambda: "paths" in openapi(guest), "the late document")
+        assert "/v1/popular" in openapi(guest)["paths"]
     finally:
-        released.set()
+        permits.release(2)
 
 
 def test_requests_share_the_fetched_documents(guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,6 +6,7 @@ They import what builds the documents when it is first needed, because most boar
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_safe
+from servicekit.rest import problems
 
 from board_web.api_docs import swagger_ui
 from board_web.deployment import absolute
@@ -27,10 +28,15 @@ def show_page(request: HttpRequest) -> HttpResponse:
 @accepts_tokens
 @require_safe
 def show_openapi(request: HttpRequest) -> HttpResponse:
-    from board_web.api_docs import document  # noqa: PLC0415
+    from board_web.api_docs import document, sources  # noqa: PLC0415
 
     server_url = absolute(request, "/").removesuffix("/")
-    return JsonResponse(document.build(server_url, shows_kafka=_shows_kafka(request)))
+    try:
+        return JsonResponse(document.build(server_url, shows_kafka=_shows_kafka(request)))
+    except problems.Unavailable as error:
+        problem = problems.as_json(503, "unavailable", str(error))
+        headers = {"Retry-After": f"{sources.CACHE_SECONDS:.0f}"}
+        return JsonResponse(problem, status=503, content_type=problems.CONTENT_TYPE, headers=headers)
 
 
 @accepts_tokens
