@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 
 import pytest
 from board_web.accounts.models import User
-from board_web.importing import converting, erasing, giving, spool
+from board_web.importing import converting, erasing, giving, spool, uuencoded
 from board_web.importing.message import Message
 from board_web.importing.models import Author, Entry, digest
 from board_web.mail import subscriptions
@@ -529,3 +529,20 @@ def test_repair_makes_a_post_of_a_wrong_comment(board):
     board.run_as_first_version(first + line(id=2, parent=1, title="Weekly walk", text="June"))
     assert board.run(first + line(id=2, parent=0, title="Weekly walk", text="June")) == {"count": 2, "checked": 1, "moved": 1}
     assert board.tree() == {"May": {}, "June": {}}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("header", ["Message-ID: <1@example.org>\n", ""])
+def test_a_repeated_import_makes_a_file_of_uuencoded_lines(board, monkeypatch, header):
+    archive = (
+        f"From a@example.org Mon Jan  2 11:29:44 2012\nFrom: Ann <a@example.org>\nSubject: Pets\n{header}\n"
+        "The list\nbegin 666 pets.txt\n#8V%T\n`\nend\n"
+    )
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(uuencoded, "extract", uuencoded.Extracted)
+        board.run(archive)
+    Entry.objects.update(importer_version=3)
+    text_id = board.text("begin 666").id
+    board.run(archive)
+    assert list(board.texts) == [text_id]
+    assert "begin 666" not in board.text("[pets.txt](/files/").content

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from bs4.dammit import EncodingDetector
 
-from board_web.importing import mail_html, senders
+from board_web.importing import mail_html, senders, uuencoded
 from board_web.importing.charset_codecs import codec_of
 from board_web.importing.charsets import WESTERN, Decoder
 from board_web.importing.escaping import markdown_of
@@ -114,7 +114,7 @@ class _Reader:
             text = self._multipart(part)
         else:
             text = self._single(part)
-        if any(isinstance(defect, _DAMAGE) for defect in part.defects):
+        if any(isinstance(defect, _DAMAGE) for defect in part.defects) or _has_damaged_uuencoding(part):
             text.losses.append("the mail is damaged, so a part may be missing")
         return text
 
@@ -153,9 +153,12 @@ class _Reader:
             self._body.has_hidden_words |= text.has_hidden_words
             self._body.hidden_files |= text.hidden_files
             return text
+        extracted = uuencoded.extract(content)  # First, because unwrapping would join encoded lines that end in a space.
+        self._files.extend(extracted.files)
+        content = extracted.text
         if str(part.get_param("format")).lower() == "flowed":
-            return Text(_unwrapped(content, deletes_space=str(part.get_param("delsp")).lower() == "yes"))
-        return Text(content)
+            content = _unwrapped(content, deletes_space=str(part.get_param("delsp")).lower() == "yes")
+        return Text(content, losses=[f"the uuencoded file {name} is damaged or incomplete" for name in extracted.damaged_names])
 
     def _detach_picture(self, found: re.Match[str]) -> str:
         """Make a file of a `data:` URL, and return a short URL for it, so that it does not count as HTML."""
@@ -182,6 +185,12 @@ def _is_forwarded(part: Mail) -> bool:
 
 def _is_base64(part: Mail) -> bool:
     return part.get("Content-Transfer-Encoding", "").lower() == "base64"
+
+
+def _has_damaged_uuencoding(part: Mail) -> bool:
+    """The parser decodes this transfer encoding too, but records no defect if it fails."""
+    is_uuencoded = part.get("Content-Transfer-Encoding", "").lower() in ("x-uuencode", "uuencode", "x-uue", "uue")
+    return is_uuencoded and bool(uuencoded.extract(str(part.get_payload())).damaged_names)
 
 
 def _children(part: Mail) -> list[Mail]:
