@@ -1,6 +1,6 @@
 """The events about accounts, on user-topic. The web service stores the accounts and publishes these events.
 
-- `user.created` is published again after a change of the name, with `renamed_at` and a higher version.
+- `user.created` is published again after a change of the name, with `renamed_at`, `past_names` and a higher version.
 - `user.updated` has the account's state after a decision of staff: whether it is staff, and whether it is suspended. A suspension
   ends at `suspended_until`, without another event.
 - `user.deleted` has a higher version than every other event of the account, and no name. Consumers must forget the name.
@@ -18,6 +18,15 @@ from board_events.values import Id, Rules, Time, Version
 
 SOURCE = "board/web"
 USER, DECISION = "user", "decision"  # The names of the aggregates.
+PAST_NAMES_MAX = 100
+
+
+class PastName(TypedDict):
+    """A period in which an account had an earlier name. It tells whom a mention of that time means."""
+
+    name_hash: Annotated[str, Rules(description="The SHA-256 of the case-folded name.", pattern="^[0-9a-f]{64}$")]
+    since: Time
+    until: Time
 
 
 class Created(TypedDict):
@@ -27,6 +36,7 @@ class Created(TypedDict):
     name: Annotated[str, Rules(min_length=1, max_length=64)]
     created_at: Time
     renamed_at: NotRequired[Time]
+    past_names: NotRequired[Annotated[list[PastName], Rules(max_items=PAST_NAMES_MAX)]]
     version: Version
 
 

@@ -4,6 +4,7 @@ from board_events import user as types
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 
+from board_web.accounts import past_names
 from board_web.accounts.models import User
 
 
@@ -17,6 +18,7 @@ def created(user: User) -> NewEvent:
     }
     if user.renamed_at is not None:
         data["renamed_at"] = format_time(user.renamed_at)
+        data["past_names"] = past_names.as_json(user)
     return NewEvent(types.CREATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))
 
 

@@ -4,8 +4,7 @@ While a former name is reserved, it still leads to the profile and works for log
 other name, so theirs works for logging in until they have dismissed the notice, even after the reservation.
 """
 
-from datetime import timedelta
-
+from board_rules import name_history
 from django.db.models import Q, QuerySet
 from servicekit.outbox.publishing import now, publish, unit_of_work
 
@@ -13,7 +12,7 @@ from board_web.accounts import events, selectors
 from board_web.accounts.models import FormerName, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
-RESERVATION = timedelta(days=30)  # The texts of the pages repeat this.
+RESERVATION = name_history.RESERVATION  # The texts of the pages repeat this.
 
 
 def reserve(user: User) -> None:

@@ -105,6 +105,18 @@ class FormerName(models.Model):
         db_table = "account_former_name"
 
 
+class PastName(models.Model):
+    """A period in which an account had an earlier name. See `past_names`."""
+
+    user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="past_names")
+    name_hash = models.CharField(max_length=64, db_index=True)
+    since = models.DateTimeField()
+    until = models.DateTimeField()
+
+    class Meta:
+        db_table = "account_past_name"
+
+
 class SecondFactor(models.Model):
     """An account's second factor, which is on while this row exists."""
 

@@ -6,7 +6,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldForbidden
 
-from board_web.accounts import events, former_names, selectors, services, standing
+from board_web.accounts import events, former_names, past_names, selectors, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.names import fold, parse_name, plain, skeleton
 
@@ -56,9 +56,11 @@ def _rename(user: User, name: str, *, by: User | None) -> None:
     services.check_new_name(name, owner=user)
     former_names.reserve(user)
     user.former_names.filter(name=name).delete()
+    renamed_at = now()
+    past_names.record(user, until=renamed_at)
     user.name = name
     user.folded_name, user.skeleton, user.plain_name = fold(name), skeleton(name), plain(name)
-    user.renamed_at = now()
+    user.renamed_at = renamed_at
     user.has_name_notice = by is not None and by != user
     user.version += 1
     user.save(update_fields=["name", "folded_name", "skeleton", "plain_name", "renamed_at", "has_name_notice", "version"])

@@ -5,12 +5,14 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from board_rules import mentions
+from board_rules.name_history import Holder, NameHistory, resolve_among
 from cachetools import TTLCache
 from django.db.models import Case, Q, QuerySet, Value, When
 from django.db.models.functions import Coalesce
 from django.utils import timezone
 
-from board_web.accounts.models import Departure, FormerName, User
+from board_web.accounts import past_names
+from board_web.accounts.models import Departure, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
 LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
@@ -26,8 +28,11 @@ class Person(NamedTuple):
     picture_hash: str = ""  # Empty without a picture, and while the account is suspended or waiting.
 
 
+# Whom a word could mean, in the order of `NameHistory.candidates`, with their present names. A waiting account has None.
+Candidates = dict[Holder, str | None]
+
 _known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)  # By user id.
-_mentioned = TTLCache[str, str | None](KNOWN_MAX, KNOWN_SECONDS)  # The word after an `@` -> the member's name.
+_mentioned = TTLCache[str, Candidates](KNOWN_MAX, KNOWN_SECONDS)  # By the word after an `@`.
 _lock = threading.Lock()
 
 
@@ -88,31 +93,31 @@ def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
 
 
 def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
-    """Map each word after an `@` to the name of the mentioned member, or to None, in at most one query."""
+    """Map each word after an `@` that is typed now to the name of the mentioned member, or to None, in at most one query."""
+    now = timezone.now()
+    names = {}
+    for word, candidates in mention_candidates(words).items():
+        holder = resolve_among(list(candidates), now, now)
+        names[word] = candidates[holder] if holder else None
+    return names
+
+
+def mention_candidates(words: Iterable[str]) -> dict[str, Candidates]:
+    """Map each word after an `@` to the members who have or had a name that it begins with, in at most one query."""
     word_set = set(words)
     with _lock, _mentioned.timer:
-        name_by_word = {word: _mentioned[word] for word in word_set if word in _mentioned}
-    # A word may be a name with a suffix attached, so `names_in` lists the names that it could mean. The first that exists wins.
-    if candidates := {word: mentions.names_in(mentions.fold(word)) for word in word_set - name_by_word.keys()}:
-        members = _mentionable_names({name for names in candidates.values() for name in names})
-        new_names = {word: next((members[name] for name in names if name in members), None) for word, names in candidates.items()}
-        with _lock:
-            _mentioned.update(new_names)
-        name_by_word |= new_names
-    return name_by_word
-
-
-def _mentionable_names(folded_names: set[str]) -> dict[str, str | None]:
-    """Map each name that is taken to its display form, or to None if it is a waiting account's or a former one.
-
-    Such a name still counts as the longest match, so that a former "Jun Park" does not become a mention of Jun.
-    """
-    present = User.objects.filter(folded_name__in=folded_names).values_list("folded_name", "name", "is_waiting")
-    former = FormerName.objects.filter(folded_name__in=folded_names).values_list("folded_name", "name", Value(True))
-    names: dict[str, str | None] = {}
-    for folded, name, is_unusable in present.union(former):
-        names[folded] = names.get(folded) if is_unusable else name
-    return names
+        cached = {word: _mentioned[word] for word in word_set if word in _mentioned}
+    folded_words = {word: mentions.fold(word) for word in word_set - cached.keys()}
+    if not folded_words:
+        return cached
+    present_names = past_names.find_holders({name for folded in folded_words.values() for name in mentions.names_in(folded)})
+    history = NameHistory(present_names)
+    loaded = {}
+    for word, folded in folded_words.items():
+        loaded[word] = {holder: present_names[holder] for holder in history.candidates(folded)}
+    with _lock:
+        _mentioned.update(loaded)
+    return cached | loaded
 
 
 def forget_names() -> None:

@@ -22,7 +22,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts import limits, refresh_tokens, second_factor
+from board_web.accounts import limits, past_names, refresh_tokens, second_factor
 from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
@@ -184,6 +184,7 @@ def _account(user: User) -> Json:
     if user.renamed_at is not None:
         account["renamed_at"] = format_time(user.renamed_at)
         account["former_names"] = list(user.former_names.order_by("reserved_until").values_list("name", flat=True))
+        account["past_names"] = past_names.as_json(user)
     if apps := list(_apps(user)):
         account["apps"] = apps
     if user.invitation_note:

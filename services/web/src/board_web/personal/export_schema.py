@@ -26,6 +26,12 @@ class ExportedApp(serializers.Serializer[Any]):
     last_used_at = TimeField()
 
 
+class ExportedPastName(serializers.Serializer[Any]):
+    name_hash = serializers.CharField()
+    since = TimeField()
+    until = TimeField()
+
+
 class ExportedAccount(serializers.Serializer[Any]):
     id = IdField()
     name = serializers.CharField()
@@ -37,6 +43,7 @@ class ExportedAccount(serializers.Serializer[Any]):
     renamed_at = TimeField(required=False)
     former_names = serializers.ListField(child=serializers.CharField(), required=False)
     apps = ExportedApp(many=True, required=False)
+    past_names = ExportedPastName(many=True, required=False)
     invitation_note = serializers.CharField(required=False)
     profile = ExportedProfile(required=False)
 
