@@ -24,7 +24,6 @@ class Notification:
     # It came while its post was muted or unfollowed, so it is read from the start and is not mailed.
     is_silent: bool = False
     is_withdrawn: bool = False
-    may_be_withdrawn: bool = False
     # None if either value is acceptable.
     is_read: bool | None = None
     # It answers or names its recipient.
@@ -119,13 +118,6 @@ class Notifications:
         if named and key in named.notifications:
             named.notifications[key].is_withdrawn = False
         self._tell(key, text, text.writer, lambda person: person is named and text.post not in person.muted, [named])
-
-    def shown_again(self, text: Post | Comment) -> None:
-        """A restored text's mentions are looked up again, and may no longer find somebody who has changed their name."""
-        named = text.mentioned
-        if named and named.is_renamed and (notification := named.notifications.get((TEXT, text.id))):
-            notification.may_be_withdrawn = True
-            notification.is_certain = notification.must_be_mailed = notification.is_mail_held = False
 
     def moved_or_restored(self, post: Post) -> None:
         """A post that is moved while hidden arrives on its new board when it is shown again."""
@@ -234,7 +226,7 @@ class Notifications:
         for cause in self._causes:
             for person in cause.certain:
                 notification = person.notifications[cause.key]
-                notification.is_certain = not notification.may_be_withdrawn
+                notification.is_certain = True
         self._causes.clear()
         self._recently_open.clear()
         self.after_step()

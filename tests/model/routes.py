@@ -295,7 +295,7 @@ FOR_STAFF = {
         /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
         /console/actions/reset/{group} /console/actions/send/{topic}""",
     ),
-    *_routes("notification", "/v1/notices/{article_id} /v1/internal/blocks /v1/internal/mail"),
+    *_routes("notification", "/v1/notices/{article_id} /v1/internal/blocks /v1/internal/mail /v1/internal/mentions"),
 }
 
 # They may show whatever their reader may read.

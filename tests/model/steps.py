@@ -709,7 +709,6 @@ class Steps:
             text.is_hidden = False
             text.post.recount_if_reopened()
             self.run.notifications.moved_or_restored(text.post)
-            self.run.notifications.shown_again(text)
 
     @step(weight=7)
     def move(self, pick: Random) -> None:
@@ -903,7 +902,6 @@ class Steps:
 
     def _rename(self, person: Person, by: Person, page: str, pick: Random, *, is_allowed: bool) -> None:
         run, old_name, new_name = self.run, person.name, f"member{self.run.number()}"
-        run.wait_for_events()  # A mention of the old name that is still on its way may notify nobody.
         if not run.attempt(by, (page, {"name": new_name, "password": PASSWORD}), is_allowed=is_allowed):
             return
         person.name, person.is_renamed = new_name, True

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from board_cli.verify import Differences
-from board_cli.verify.causes import Causes
+from board_cli.verify.causes import Causes, hash_name
 from board_cli.verify.notifications import compare_notifications, people_in
 
 NOW = datetime.now(UTC).isoformat()
@@ -88,6 +88,17 @@ def test_a_mention_of_a_former_name_is_not_required_for_a_member_with_its_first_
     logged.take({"type": "user.created", "data": data})
     rows = right()
     rows["4"] = [rows["3"].pop(0)]  # Their name was "user3 보세요".
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    assert differences.texts == []
+
+
+def test_a_mention_of_a_reserved_name_is_required_for_nobody() -> None:
+    differences, logged = Differences(), causes()
+    past_names = [{"name_hash": hash_name("user3 보세요"), "since": NOW, "until": NOW}]
+    data = {"user_id": "4", "name": "Other", "version": 2, "created_at": NOW, "renamed_at": NOW, "past_names": past_names}
+    logged.take({"type": "user.created", "data": data})
+    rows = right() | {"4": []}
+    rows["3"].pop(0)
     compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
     assert differences.texts == []
 

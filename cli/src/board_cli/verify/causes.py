@@ -1,5 +1,6 @@
 """Collects from the event log, for `board verify`, what can cause a notification: posts, comments, accounts and moderation."""
 
+import hashlib
 import re
 import unicodedata
 from dataclasses import dataclass, field
@@ -22,6 +23,11 @@ def is_imported(text_id: str) -> bool:
 def fold(text: str) -> str:
     """Normalise a text for comparing user names: NFKC, no case, a straight apostrophe, and a plain i for the Turkish İ."""
     return unicodedata.normalize("NFKC", text).casefold().replace("’", "'").replace("i\u0307", "i")
+
+
+def hash_name(folded_name: str) -> str:
+    """Hash a name as `past_names` in `user.created` does."""
+    return hashlib.sha256(folded_name.encode()).hexdigest()
 
 
 @dataclass(slots=True)
@@ -50,6 +56,7 @@ class Causes:
     left: dict[str, int] = field(default_factory=dict)
     decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)  # Keyed by event type and decision id.
     renamed: set[str] = field(default_factory=set)  # The ids of those who have had another name.
+    name_hashes: set[str] = field(default_factory=set)  # Of every name that anybody has or had.
 
     def take(self, event: dict[str, Any]) -> None:
         """Apply one event. Other types are ignored, and so are malformed events, which become dead letters."""
@@ -70,6 +77,8 @@ class Causes:
     def _take_member(self, data: dict[str, Any]) -> None:
         named_at = datetime.fromisoformat(data.get("renamed_at", data["created_at"]))
         self.members[data["user_id"]] = fold(data["name"]), named_at
+        self.name_hashes.add(hash_name(fold(data["name"])))
+        self.name_hashes.update(past["name_hash"] for past in data.get("past_names", ()))
         self.left.pop(data["user_id"], None)
         if "renamed_at" in data:
             self.renamed.add(data["user_id"])

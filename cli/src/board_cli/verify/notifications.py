@@ -14,11 +14,12 @@ from datetime import UTC, datetime, timedelta
 
 from board_cli.clients.api import Json
 from board_cli.verify import excerpts
-from board_cli.verify.causes import Causes, Key, Text, fold, is_imported
+from board_cli.verify.causes import Causes, Key, Text, fold, hash_name, is_imported
 from board_cli.verify.compare import Differences
 
 RETENTION = timedelta(days=89)  # One day less than the service keeps notifications.
 MENTIONS_MAX = 10  # The mentions in a text with more `@` than this are not required.
+_NAME_MAX = 20
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")  # Moderation actions whose subject is a user, not one text.
 _PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")  # `@name` as a whole word.
 _MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")  # Markdown's backticks, fences, indentation and quotation mark.
@@ -85,9 +86,18 @@ def _required_by_texts(causes: Causes, sent_to_renamed: set[Cause]) -> Iterator[
         has_plain_mentions = text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content)
         # A mention that staff have added notifies nobody.
         if has_plain_mentions and not text.edited_by_staff and key not in sent_to_renamed:
-            mentions = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
+            mentions = filter(None, map(by_name.get, _plain_mentions(causes, fold(text.content))))
             recipients |= {user_id for user_id, named_at in mentions if named_at <= text.created_at}
         yield from ((user_id, key) for user_id in recipients if user_id and user_id != text.writer_id)
+
+
+def _plain_mentions(causes: Causes, content: str) -> Iterator[str]:
+    """Yield each `@name`, unless the text continues it to a longer name that somebody has or had."""
+    for match in _PLAIN_MENTION.finditer(content):
+        phrase = content[match.start(1) : match.start(1) + _NAME_MAX]
+        longer_names = (phrase[:end] for end in range(len(match[1]) + 1, len(phrase) + 1))
+        if causes.name_hashes.isdisjoint(map(hash_name, longer_names)):
+            yield match[1]
 
 
 def _required_by_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:

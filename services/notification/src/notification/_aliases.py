@@ -1,4 +1,7 @@
-"""Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`)."""
+"""Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`).
+
+Only released programs use `models.Member.had_name_at`.
+"""
 
 ALIASES = {
     "notification.mentions": "board_rules.mentions",

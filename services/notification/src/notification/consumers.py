@@ -87,7 +87,15 @@ def user_created(event: Envelope[user.Created]) -> None:
     data = event.data
     joined_at = datetime.fromisoformat(data["created_at"])
     renamed_at = datetime.fromisoformat(data["renamed_at"]) if "renamed_at" in data else None
-    store_member(make_notifier(), int(data["user_id"]), data["name"], joined_at, data["version"], renamed_at=renamed_at)
+    store_member(
+        make_notifier(),
+        int(data["user_id"]),
+        data["name"],
+        joined_at,
+        data["version"],
+        renamed_at=renamed_at,
+        past_names=data.get("past_names"),
+    )
 
 
 @group.handles(user.DELETED)

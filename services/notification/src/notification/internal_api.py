@@ -1,7 +1,8 @@
-"""The internal REST API through which the web service collects mail and changes of blocks, and sends the list of staff."""
+"""The internal REST API through which web collects mail and changes of blocks, sends the list of staff, and reads mentions."""
 
 from typing import Any
 
+from board_rules.name_history import TEXTS_PER_REQUEST, DatedMention
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import BasePermission
@@ -14,7 +15,7 @@ from servicekit.rest.fields import IdField, IdInputField, TimeField
 from servicekit.rest.parsing import body_of, query_of
 
 from notification import block_changes, mail_queue, reports
-from notification.models import Notification, Priority
+from notification.models import KEY_MAX, Mention, Notification, Priority, Text
 
 BATCH = 500
 STAFF_MAX, REPORTS_MAX = 1000, 100
@@ -58,6 +59,43 @@ class QueuedOutput(serializers.Serializer[Any]):
 class QueueOutput(serializers.Serializer[Any]):
     items = QueuedOutput(many=True)
     has_more = serializers.BooleanField()
+
+
+class MentionsQuery(serializers.Serializer[Any]):
+    texts = serializers.CharField(
+        max_length=TEXTS_PER_REQUEST * KEY_MAX, default="", help_text="Keys such as `comment:17`, separated by commas."
+    )
+
+
+class MentionOutput(serializers.Serializer[Any]):
+    word = serializers.CharField()
+    earliest = TimeField()
+    latest = TimeField()
+    member_id = IdField(allow_null=True)
+
+
+class TextMentionsOutput(serializers.Serializer[Any]):
+    key = serializers.CharField()
+    mentions = MentionOutput(many=True)
+
+
+class MentionsOutput(serializers.Serializer[Any]):
+    items = TextMentionsOutput(many=True)
+
+
+class MentionsView(APIView):
+    permission_classes = (HasServiceKey,)
+
+    @extend_schema(parameters=[MentionsQuery], responses=MentionsOutput)
+    def get(self, request: Request) -> Response:
+        """Say when the mentions of these texts were typed. Unknown texts are left out."""
+        keys = query_of(request, MentionsQuery)["texts"].split(",")
+        shown_keys = Text.objects.filter(key__in=keys, is_shown=True).values_list("key", flat=True)
+        by_key: dict[str, list[DatedMention]] = {key: [] for key in shown_keys}
+        for mention in Mention.objects.filter(text__in=keys).order_by("id"):
+            by_key.setdefault(mention.text_id, []).append(mention.dated)
+        items = [{"key": key, "mentions": mentions} for key, mentions in by_key.items()]
+        return Response(MentionsOutput({"items": items}).data)
 
 
 class StaffView(APIView):

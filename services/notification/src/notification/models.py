@@ -1,6 +1,6 @@
 """The models of the notification service.
 
-`Member`, `Text`, `Mention` and `Decision` are copies of what Kafka's events contain. A `Notification` is derived from them. Its
+`Member`, `PastName`, `Text`, `Mention` and `Decision` are copies of Kafka's events. A `Notification` is derived from them. Its
 read state, `Follow`, `Mute` and `Block` are in no event, and exist only here. Foreign keys have no database constraints, because
 topics are consumed in any order: a comment may arrive before its article.
 """
@@ -8,6 +8,7 @@ topics are consumed in any order: a comment may arrive before its article.
 from datetime import datetime, timedelta
 from typing import TypeVar
 
+from board_rules.name_history import DatedMention
 from django.db import models
 
 # Notifications are deleted after this time. Older causes create none, so a republished event does not bring one back.
@@ -53,10 +54,25 @@ class Member(models.Model):
     def has_left(self) -> bool:
         return not self.name
 
+    @property
+    def named_at(self) -> datetime | None:
+        return self.renamed_at or self.joined_at
+
     def had_name_at(self, time: datetime) -> bool:
         """Return whether the present name was already this member's at that time."""
-        named_at = self.renamed_at or self.joined_at
-        return named_at is not None and named_at <= time
+        return self.named_at is not None and self.named_at <= time
+
+
+class PastName(models.Model):
+    """A period in which a member had an earlier name."""
+
+    member_id = models.BigIntegerField(db_index=True)
+    name_hash = models.CharField(max_length=64, db_index=True)  # From `name_history.hash_name`.
+    since = models.DateTimeField()
+    until = models.DateTimeField()
+
+    class Meta:
+        db_table = "past_name"
 
 
 class Text(models.Model):
@@ -88,15 +104,24 @@ class Text(models.Model):
 
 
 class Mention(models.Model):
-    """A word after an `@` in a visible text. It is kept even if it matches no member, because the account's event may be late."""
+    """A word after an `@` in a text. It is kept even if it matches no member, because the account's event may be late.
+
+    When the text is hidden or deleted, the word is erased. The rest stays, so that a restored text means the same members.
+    """
 
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, related_name="mentions")
     word = models.CharField(max_length=NAME_MAX)
     at = models.DateTimeField(db_index=True)  # When the text was written, or when an edit added the word.
     member_id = models.BigIntegerField(null=True)
+    earliest_at = models.DateTimeField(null=True)  # Before `at` if an earlier version of the text may have had the mention.
+    is_by_staff = models.BooleanField(default=False, db_default=False)  # Staff have added it, so it notifies nobody.
 
     class Meta:
         db_table = "mention"
+
+    @property
+    def dated(self) -> DatedMention:
+        return DatedMention(self.word, self.earliest_at or self.at, self.at, self.member_id)
 
 
 class Decision(models.Model):

@@ -95,7 +95,7 @@ class Notifier:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
         assert text.created_at is not None, "it comes with the writer"
         mention_times: dict[int, datetime] = {}
-        for mention in where(Mention, "text_id = %s ORDER BY id", text.key):
+        for mention in where(Mention, "text_id = %s AND word <> '' AND NOT is_by_staff ORDER BY id", text.key):
             if mention.member_id is not None and mention.member_id != text.writer_id and len(mention_times) < MENTIONS_MAX:
                 mention_times.setdefault(mention.member_id, mention.at)
         article_key = key_of(ARTICLE, text.article_id)

@@ -28,8 +28,8 @@ from servicekit.runtime.project import bootstrap_servers
 
 from notification import badges, consumers, locking, notifying
 from notification.members import erase_member
-from notification.models import Member, Mention, Text
-from notification.texts import text_key
+from notification.models import Member, Text
+from notification.texts import erase_mention_words, text_key
 
 log = logging.getLogger(__name__)
 BATCH = 50  # The number of events in one transaction. It is small, because the transaction blocks all workers.
@@ -141,7 +141,7 @@ def _rewind_text(key: str, version: int, log_version: int | None) -> None:
         row.update(version=log_version)
     # The log lacks the text: a republish omits hidden comments, for example. Blank it, but keep its writer for later replies.
     elif row.update(version=0, is_shown=False, excerpt=""):
-        Mention.objects.filter(text=key).delete()
+        erase_mention_words(key)
 
 
 def apply(events: list[Envelope]) -> None:

@@ -1,16 +1,19 @@
 """Keeps this service's copy of each article and comment, a `Text`, and creates the notifications that a change of it causes."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
 from board_events import article
 from board_rules import mentions
 from board_rules.excerpts import excerpt
+from board_rules.name_history import Holder, NameHistory, hash_name
+from django.db.models.functions import Coalesce
 from servicekit.db.plain_sql import rows
 from servicekit.envelope import Envelope
 
 from notification import badges
-from notification.models import ARTICLE, COMMENT, Kind, Member, Mention, Notification, Text, key_of, where
+from notification.models import ARTICLE, COMMENT, Kind, Member, Mention, Notification, PastName, Text, key_of, where
 from notification.notifying import Notifier
 
 
@@ -107,51 +110,91 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
     """Set the text's visibility, board and excerpt, and store its @mentions. Return whether it has any."""
     # Nothing is kept of what a deleted account wrote. Its article stays visible, because that has the comments of others.
     kept = content if content is not None and not notifier.has_left(text.writer_id) else None
+    was_shown = text.is_shown
     text.is_shown = (kept if text.is_comment else content) is not None
     if content is not None and not text.is_comment:
         text.board_id = int(content.board_id)
     text.excerpt = (kept.title or excerpt(kept.body)) if kept is not None else ""
     words = mentions.words_in(f"{kept.title}\n\n{kept.body}") if kept is not None else []
-    stored = [] if is_new else list(where(Mention, "text_id = %s", text.key))
-    stored_words = {mention.word for mention in stored}
-    if removed_words := stored_words - set(words):
-        text.mentions.filter(word__in=removed_words).delete()
-    if kept is not None and (new_words := [word for word in words if word not in stored_words]):
-        at = datetime.fromisoformat(kept.written_at)
-        new_mentions = resolve_members([Mention(text_id=text.key, word=word, at=at) for word in new_words])
-        _keep_renamed_members(notifier, [mention for mention in stored if mention.word in removed_words], new_mentions)
-        Mention.objects.bulk_create(_made_by_writer(text, new_mentions) if kept.edited_by_staff else new_mentions)
+    stored = [] if is_new else where(Mention, "text_id = %s ORDER BY id", text.key)
+    if kept is not None:
+        _store_mentions(text, kept, words, stored, is_first_seen=not was_shown and not stored)
+    elif stored:
+        erase_mention_words(text.key)
     return bool(words)
 
 
-def _keep_renamed_members(notifier: Notifier, removed: list[Mention], added: list[Mention]) -> None:
-    """Let a mention of a former name outlast an edit of the words behind it, which makes it look removed and added."""
-    for old in removed:
-        member = None if old.member_id is None else notifier.find_member(old.member_id)
-        if member is None or member.had_name_at(old.at):
-            continue
-        for new in added:
-            if new.member_id is None and set(mentions.names_in(new.word)) & set(mentions.names_in(old.word)):
-                new.member_id, new.at = old.member_id, old.at
+def erase_mention_words(key: str) -> None:
+    """Erase the words of a hidden or deleted text. Whom they meant is kept, in case staff restore the text."""
+    Mention.objects.filter(text=key, member_id=None).delete()
+    Mention.objects.filter(text=key).update(word="")
 
 
-def _made_by_writer(text: Text, new_mentions: list[Mention]) -> list[Mention]:
-    """Drop the mentions that staff have added, because their notifications would name the text's writer as the sender.
+def _store_mentions(text: Text, content: Content, words: list[str], stored: list[Mention], *, is_first_seen: bool) -> None:
+    written_at = datetime.fromisoformat(content.written_at)
+    if not content.edited_by_staff:
+        _adopt_staff_mentions(stored, written_at)
+    stored_words = {mention.word for mention in stored}
+    if removed_words := stored_words - set(words):
+        text.mentions.filter(word__in=removed_words).delete()
+    if stored_words.issuperset(words):
+        return
+    history = load_history([*words, *stored_words])
+    if is_first_seen:  # A purge may have erased earlier versions from the log, and any of them may have had the mention.
+        dated = [history.date(word, text.created_at or written_at, written_at) for word in words]
+    else:
+        dated = history.after_edit([mention.dated for mention in stored], words, written_at)
+    new_mentions = [
+        Mention(text_id=text.key, word=word, earliest_at=earliest, at=latest, member_id=member_id)
+        for word, earliest, latest, member_id in dated
+        if word not in stored_words
+    ]
+    if content.edited_by_staff:
+        _mark_staff_mentions(text, new_mentions)
+    Mention.objects.bulk_create(new_mentions)
+
+
+def _mark_staff_mentions(text: Text, new_mentions: list[Mention]) -> None:
+    """Silence the mentions that staff have added, because their notifications would name the text's writer as the sender.
 
     The writer's own mention also looks new if staff have changed the words behind the name, or have restored a hidden text.
     """
     notified_ids = set(Notification.objects.filter(cause=text.key, kind=Kind.MENTION).values_list("recipient_id", flat=True))
-    return [mention for mention in new_mentions if mention.member_id in notified_ids]
+    for mention in new_mentions:
+        mention.is_by_staff = mention.member_id not in notified_ids
+
+
+def _adopt_staff_mentions(stored: list[Mention], edited_at: datetime) -> None:
+    """Make the mentions that staff have added the writer's own, as of the writer's edit."""
+    for mention in stored:
+        if mention.is_by_staff:
+            mention.is_by_staff = False
+            mention.at = edited_at
+            resolve_members([mention])
+            mention.save()
+
+
+def load_history(words: Iterable[str]) -> NameHistory:
+    """Load the past and present holders of every name that these words may mean."""
+    names_by_hash = {hash_name(name): name for word in words for name in mentions.names_in(word)}
+    members = Member.objects.filter(name__in=names_by_hash.values()).order_by(Coalesce("renamed_at", "joined_at").desc())
+    holders = []
+    taken_at: dict[str, datetime] = {}
+    for member in members:
+        assert member.named_at is not None, "only a deleted account lacks it"
+        # Two members seem to have one name while the earlier one's change or deletion is still on its way.
+        holders.append(Holder(member.id, member.name, member.named_at, until=taken_at.get(member.name)))
+        taken_at[member.name] = member.named_at
+    for past in PastName.objects.filter(name_hash__in=names_by_hash):
+        holders.append(Holder(past.member_id, names_by_hash[past.name_hash], past.since, past.until))
+    return NameHistory(holders)
 
 
 def resolve_members(mention_rows: list[Mention]) -> list[Mention]:
-    """Set each mention's `member_id` by the longest matching name. Members who took it after the mention do not match."""
-    names = [mentions.names_in(mention.word) for mention in mention_rows]  # What each word may stand for, longest first.
-    members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
-    by_name: dict[str, list[Member]] = {}
-    for member in members:
-        by_name.setdefault(member.name, []).insert(0, member)  # A name can be reused, so its latest holder comes first.
-    for mention, candidates in zip(mention_rows, names, strict=True):
-        matches = (member for name in candidates for member in by_name.get(name, ()))
-        mention.member_id = next((member.id for member in matches if member.had_name_at(mention.at)), None)
+    """Set each mention's `member_id` to whoever had the name then. A member whose name of that time is unknown stays."""
+    history = load_history(mention.word for mention in mention_rows)
+    for mention in mention_rows:
+        dated = mention.dated
+        if not history.lacks_member(dated):
+            mention.member_id = history.date(dated.word, dated.earliest, dated.latest).member_id
     return mention_rows

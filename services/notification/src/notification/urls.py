@@ -29,5 +29,6 @@ urlpatterns = [
     path("v1/internal/staff", declare(Rule.STAFF, internal_api.StaffView.as_view())),
     path("v1/internal/blocks", declare(Rule.STAFF, internal_api.BlockChangesView.as_view())),
     path("v1/internal/mail", declare(Rule.STAFF, internal_api.MailQueueView.as_view())),
+    path("v1/internal/mentions", declare(Rule.STAFF, internal_api.MentionsView.as_view())),
     path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="servicekit.inbox.handling.make_inbox"))),
 ]

@@ -4,7 +4,7 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-    dependencies = (("notification", "0004_renamed_at"),)
+    dependencies = (("notification", "0005_past_names"),)
 
     operations = (
         migrations.CreateModel(
