@@ -148,12 +148,13 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
     comment_values = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
     reader_key = _Reader(reader.id if own_comments else None, reader.is_authenticated, reader.is_staff)
     year = now.year, now.tzinfo
-    return _with_links_and_cards(_thread(comment_values, reader_key, is_closed, deleted, year=year, language=_language()))
+    html = _thread(comment_values, reader_key, is_closed, deleted, year=year, language=_language())
+    return mention_links.thread_with_links(presenting.with_galleries_and_cards(html), comments)
 
 
-def _with_links_and_cards(html: SafeString) -> SafeString:
+def _with_links_and_cards(html: SafeString, text: Mapping[str, Any] | None = None) -> SafeString:
     """Add mention links, galleries and file cards. They depend on the database, so they are applied after the caches."""
-    return mention_links.with_links(presenting.with_galleries_and_cards(html))
+    return mention_links.with_links(presenting.with_galleries_and_cards(html), text)
 
 
 @memoized(THREADS_BYTES)
@@ -362,6 +363,18 @@ def shortened(text: str, limit: int) -> str:
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
     return _with_links_and_cards(texts.render(text, top_heading=top_heading))
+
+
+@register.filter
+def content_html(text: Mapping[str, Any], top_heading: int = 2) -> SafeString:
+    """Like `markdown`, for a stored post or comment, whose mentions keep their members through changes of name."""
+    return _with_links_and_cards(texts.render(text["content"], top_heading=top_heading), text)
+
+
+@register.simple_tag
+def copy_html(content: str, original: Mapping[str, Any] | None) -> SafeString:
+    """Like `content_html`, for an excerpt or a reported copy of a text. The original may have been deleted."""
+    return _with_links_and_cards(texts.render(content, top_heading=3), original or None)
 
 
 @register.filter
