@@ -389,7 +389,7 @@ def folded(html: SafeString) -> SafeString:
     return folding.with_folded_quotations(html)
 
 
-def thread_contents(article: Article, comments: list[Comment]) -> list[str]:
+def thread_contents(article: Article, comments: list[Comment]) -> list[SafeString]:
     """Return the HTML of a post's content and then of each comment's, as the post's page has it.
 
     The texts get their links and cards together, so that the number of queries does not depend on the number of comments.
@@ -397,7 +397,8 @@ def thread_contents(article: Article, comments: list[Comment]) -> list[str]:
     contents = [folded(cacheable_markdown(article["content"], top_heading=2))]
     contents += [folded(cacheable_markdown(comment["content"], top_heading=3)) for comment in comments]
     joined = mark_safe(_TEXT_SEPARATOR.join(contents))  # noqa: S308 - sanitized HTML and a literal tag
-    return _with_links_and_cards(joined).split(_TEXT_SEPARATOR)
+    with_cards = map(mark_safe, presenting.with_galleries_and_cards(joined).split(_TEXT_SEPARATOR))  # noqa: S308 - its pieces
+    return mention_links.each_with_links(list(zip(with_cards, [article, *comments], strict=True)))
 
 
 @register.simple_tag
