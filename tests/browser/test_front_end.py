@@ -29,16 +29,19 @@ def example_url(board: EmbeddedBoard, tmp_path: Path) -> Iterator[str]:
         server.shutdown()
 
 
-def test_the_example_logs_in_lists_posts_and_comments(board: EmbeddedBoard, visitor: NewVisitor, example_url: str) -> None:
+def test_the_example_stays_logged_in_and_shows_live_threads(board: EmbeddedBoard, visitor: NewVisitor, example_url: str) -> None:
     member = visitor(width=360)
     name = member.join()
     page = member.open(example_url)
-    posts = page.locator("details")
+    posts = page.locator("main > details")
     expect(posts).to_have_count(10, timeout=TIMEOUT_MS)
     page.get_by_label("Name").fill(name)
     page.get_by_label("Password").fill(PASSWORD)
     page.get_by_role("button", name="Log in").click()
     page.get_by_text(f"Logged in as {name}.").wait_for()
+    page.reload()
+    page.get_by_text(f"Logged in as {name}.").wait_for()
+    assert PASSWORD not in page.evaluate("JSON.stringify(localStorage)")
 
     page.get_by_role("button", name="Older posts").click()
     expect(posts).to_have_count(20, timeout=TIMEOUT_MS)
@@ -53,9 +56,20 @@ def test_the_example_logs_in_lists_posts_and_comments(board: EmbeddedBoard, visi
     posts.first.get_by_text("From another port").wait_for()
     posts.first.get_by_label("Your comment").fill("<i>First</i>")
     posts.first.get_by_role("button", name="Comment").click()
-    expect(posts.first.locator("li")).to_have_text(["<i>First</i>"], timeout=TIMEOUT_MS)
+    expect(posts.first.locator("article > div")).to_have_text(["From another port", "<i>First</i>"], timeout=TIMEOUT_MS)
+    expect(posts.first.locator("article > b")).to_have_text([name, name], timeout=TIMEOUT_MS)
     views = f"articles/{created.value.json()['id']}/views"
     wait_until(lambda: board.ask("web", "GET", views).json()["view_count"] == 1, "the view to be counted")
+
+    posts.first.get_by_label("Your comment").fill("Half written")
+    board.made("comment", "POST", "comments", {"article_id": created.value.json()["id"], "content": "**Live**"})
+    expect(posts.first.locator("strong")).to_have_text("Live", timeout=TIMEOUT_MS)
+    expect(posts.first.get_by_label("Your comment")).to_have_value("Half written")
+
+    refresh_token = page.evaluate("localStorage.refreshToken")
+    page.get_by_role("button", name="Log out").click()
+    page.get_by_role("button", name="Log in").wait_for()
+    assert board.ask("web", "POST", "tokens/refresh", {"refresh_token": refresh_token}).status_code == 401
 
 
 @pytest.mark.parametrize(
