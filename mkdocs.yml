@@ -70,7 +70,7 @@ nav:
       - Lessons on Kafka: docs/learn/README.md
       - The console: services/web/CONSOLE.md
       - Exercises: docs/exercises.md
-      - Try the REST API: docs/rest-api.md
+      - The REST API: docs/rest-api.md
       - Examples: docs/examples.md
       - Glossary: GLOSSARY.md
       - 한국어:
@@ -80,6 +80,7 @@ nav:
           - docs/overview.ko.md
           - docs/tours/event.ko.md
           - docs/examples.ko.md
+          - docs/rest-api.ko.md
           - docs/add-a-consumer.ko.md
           - docs/add-tags.ko.md
   - Django:
