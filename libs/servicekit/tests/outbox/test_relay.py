@@ -416,3 +416,16 @@ def test_statements_of_a_batch(relay: Relay, database: object, monkeypatch: pyte
     write("1", "a")
     sent = statements_of(relay.drain_once)
     assert [statement.split()[0] for statement in sent] == ["SELECT", "SELECT", "SELECT", "BEGIN", "UPDATE", "COMMIT"]
+
+
+def test_watermark_stays_at_the_oldest_unsent_event(broker: FakeBroker, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings.OUTBOX_NOTES_CHANGES = True
+    stored: list[float] = []
+    monkeypatch.setattr("servicekit.outbox._watermarks.Watermarks.store", lambda self, service, at: stored.append(at))
+    monkeypatch.setattr("servicekit.outbox._relay_watermark.INTERVAL_SECONDS", 0)
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 1)
+    relay = Relay(broker.make_producer)
+    _, second = write("1", "first"), write("1", "second")
+    for _ in range(3):  # The last round is idle.
+        relay._run_once(threading.Event())
+    assert second.created_at.timestamp() == stored[0] < stored[1] <= stored[2]

@@ -29,6 +29,7 @@ from django.db import Error
 from tinykraft_wire.client.failover import with_failover
 
 from servicekit.outbox import databases, lease
+from servicekit.outbox._relay_watermark import RelayWatermark
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.failing_topics import FailingTopics
 from servicekit.outbox.models import OutboxEvent
@@ -91,6 +92,7 @@ class Relay:
         self._rows = RelayRows(self._alias)
         self._tasks = RelayTasks(self._rows)
         self._positions = RelayPositions()
+        self._watermark = RelayWatermark(self._alias)
         self._failing_topics = FailingTopics()
         self._problem: str | None = None
         self._failures = 0  # The number of batches in a row that have failed.
@@ -118,6 +120,7 @@ class Relay:
                 self._stand_by()
                 return 0
             count = self.drain_once(TASK_WAIT_SECONDS)
+            self._watermark.advance_if_due(is_empty=not count and not self._rows.has_refused)
             self._rows.prune_if_due()
         except (Error, DeliveryFailed) as error:
             self._back_off(error, stop)

@@ -11,6 +11,7 @@ from servicekit.runtime.linger import Linger
 
 POLL_SECONDS = 0.5
 # If writers can wake it through Valkey, a relay that has been idle for IDLE_AFTER_SECONDS polls only to renew its lease in time.
+# Each poll also advances the outbox's watermark, which the board's readers trust for five seconds.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, LEASE_MS / 2 / 1000
 # With several databases: how often the relay checks whether a missing outbox table has been migrated since.
 TABLE_POLL_SECONDS = 5.0
