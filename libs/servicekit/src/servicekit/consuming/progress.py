@@ -18,6 +18,7 @@ from servicekit.runtime.project import consumer_stall_seconds
 log = logging.getLogger("servicekit.consuming.runner")
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
+_FROZEN_SECONDS = 5.0  # A longer gap between two reports means that the consumer was frozen or blocked.
 
 
 def known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
@@ -38,7 +39,7 @@ class ReadingProgress:
         self.stalls = StallWatch(consumer_stall_seconds())
         self._reported_at = 0.0
         self._at_end: set[Partition] = set()
-        self._ends_are_uncertain = False  # Whether a broker error may have hidden newer records.
+        self._ends_are_uncertain = False  # Whether a broker error or a pause may have hidden newer records.
         # Under steady traffic a partition is rarely at its end. These have been there at least once since the last report.
         self._caught_up: set[Partition] = set()
 
@@ -73,6 +74,10 @@ class ReadingProgress:
         """Report to the store and to the stall detector. Raises PositionMoved if an idle consumer's store has other positions."""
         if time.monotonic() < self.due_at() - EARLY_SECONDS:
             return
+        if self._reported_at and time.monotonic() - self._reported_at > _FROZEN_SECONDS:
+            # The ends that it reached before the gap must not be reported with the current time.
+            self._ends_are_uncertain = True
+            self._caught_up.clear()
         self._reported_at = time.monotonic()
         if is_idle:
             self._check_stored_positions()
