@@ -11,6 +11,7 @@ stopped. Both return a list of dictionaries of named results.
 
 import argparse
 import importlib
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -126,19 +127,21 @@ def costs(board: EmbeddedBoard, rounds: int) -> list[Figures]:
 
 
 def round_trips(board: EmbeddedBoard) -> Figures:
-    """Count the round trips to Valkey for each page, while Valkey's other clients are suspended."""
+    """Count the round trips to Valkey for each page.
+
+    The workers keep running, because without them read-view confirms its results. The median leaves out their own round trips.
+    """
     reader, figures = Reader(board), Figures()
     valkey = Redis(port=board.layout.valkey_port)
-    others = [name for name in board.processes() if name not in ("read-view", "valkey", *board.broker_names())]
     pages = [page for page in sample_pages(board) if page.service == "read-view"]
-    with board.stopped(*others):
-        for page in pages:
+    for page in pages:
+        counts = []
+        for _ in range(REQUESTS):
             before = valkey.info("stats")["total_reads_processed"]
-            for _ in range(REQUESTS):
-                reader.get(page.service, page.path)
+            reader.get(page.service, page.path)
             # Subtract the INFO request itself.
-            reads = valkey.info("stats")["total_reads_processed"] - before - 1
-            figures[f"round trips to Valkey for {page.name}"] = reads / REQUESTS
+            counts.append(valkey.info("stats")["total_reads_processed"] - before - 1)
+        figures[f"round trips to Valkey for {page.name}"] = statistics.median(counts)
     return figures
 
 

@@ -145,11 +145,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
 
 
 @pytest.fixture
-def board(database: Any, server: ValkeyServer, settings: Any) -> Iterator[Board]:
+def board(database: Any, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Board]:
     """The service's database was created two days ago, and three members have joined since: 1 민지, 2 Jun, 3 철수."""
     settings.VALKEY_URL = server.url
     badges.valkey().flushall()
     badges.valkey().set(badges.ALIVE, badges.CURRENT)
+    monkeypatch.setattr("notification.api.freshness.is_behind", lambda: False)
     Beginning.objects.update(at=timezone.now() - 2 * DAY)
     found = Board()
     for user_id, name in enumerate(("민지", "Jun", "철수"), 1):

@@ -13,6 +13,7 @@ from event_histories import History
 from openapi_suite import served
 from popular import selectors
 from popular.urls import urlpatterns
+from servicekit.consuming.projecting import configured_projection
 
 WEIGHTS = {"like": 3, "comment": 2, "view": 1}
 
@@ -38,6 +39,7 @@ def test_response_has_the_ranked_articles_of_the_requested_day(web: Client, feed
     assert response.json() == {
         "date": "2026-03-01",
         "weights": WEIGHTS,
+        "may_be_stale": True,  # No consumer has reported, and no article service runs.
         "items": [
             {
                 "rank": 1,
@@ -63,7 +65,12 @@ def test_date_defaults_to_today(web: Client, feed) -> None:
 
 
 def test_a_day_without_points_is_empty(web: Client) -> None:
-    assert web.get("/v1/popular?date=2026-03-02").json() == {"date": "2026-03-02", "items": [], "weights": WEIGHTS}
+    assert web.get("/v1/popular?date=2026-03-02").json() == {
+        "date": "2026-03-02",
+        "items": [],
+        "weights": WEIGHTS,
+        "may_be_stale": False,
+    }
 
 
 @pytest.mark.parametrize("text", ["tomorrow", "", "2026-13-01", "2026-3-1"])
@@ -93,3 +100,21 @@ def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     assert set(paths) == {path for path, _ in served(urlpatterns)} >= {"/v1/popular", "/v1/comparison", "/v1/replays"}
     assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "Prefer"]
+
+
+def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, owners) -> None:
+    histories = [liked(number, "2026-03-03T12:00:00") for number in range(112, 100, -1)]
+    for history in histories:
+        feed.deliver(*history.events)
+    owners.know(*histories)
+    histories[0].hide()
+    histories[1].delete()
+    histories[2].update(title="-")
+    body = web.get("/v1/popular").json()
+    assert [item["title"] for item in body["items"]] == ["-", *(f"글 {number}" for number in range(109, 100, -1))]
+    assert body["may_be_stale"] is False
+
+    owners.requests.clear()
+    store.mark_ends(configured_projection().partitions)
+    assert web.get("/v1/popular").json()["may_be_stale"] is False
+    assert owners.requests == []

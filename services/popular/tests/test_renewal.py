@@ -30,7 +30,7 @@ def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings
     publish(*history.events)
 
     def item() -> dict[str, object]:
-        return selectors.popular_list(date(2026, 3, 1))[0]
+        return selectors.confirmed_list(date(2026, 3, 1)).items[0]
 
     store.adopt()  # As at the worker's start: the existing data becomes the live data.
     old = item()

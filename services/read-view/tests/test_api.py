@@ -188,6 +188,7 @@ def test_missing_article_gets_a_404_and_a_deleted_one_a_410_with_source_headers(
 def test_response_says_whether_the_tokens_owner_likes_the_article(web: Client, owners: FakeOwners, feed, monkeypatch) -> None:
     monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
     feed.deliver(*written(100).events)
+    owners.know(written(100))
     headers = bearer(7)
     owners.likes = {("100", headers["Authorization"])}
     assert web.get("/v1/articles/100", headers=headers).json()["liked"] is True

@@ -103,12 +103,13 @@ def test_document_with_only_counts_triggers_the_fallback(owners: FakeOwners, fee
     assert (result.provenance.source, result.body["comment_count"]) == ("origin", 1)
 
 
-def test_at_least_fetches_a_version_that_the_projection_lacks(owners: FakeOwners, feed: Feed) -> None:
+def test_at_least_fetches_a_version_that_the_projection_lacks(owners: FakeOwners, feed: Feed, store) -> None:
     """This lets a writer see their own edit before its event has arrived."""
     history = written(100)
     feed.deliver(*history.events)
     history.update(title="고친 글")
     owners.know(history)
+    mark_caught_up(store)
     assert selectors.article_get("100").body["title"] == "글 100"
     result = selectors.article_get("100", at_least=2)
     assert (result.body["title"], result.body["version"], result.provenance.source) == ("고친 글", 2, "origin")
@@ -162,7 +163,7 @@ def test_response_older_than_at_least_is_requested_again(owners: FakeOwners, fee
 def test_unknown_article_raises_missing(owners: FakeOwners) -> None:
     with pytest.raises(selectors.Missing) as caught:
         selectors.article_get("100")
-    assert caught.value.provenance == results.Provenance("origin", None, None)
+    assert caught.value.provenance == results.Provenance("origin", None, None, needs_confirming=True)
 
 
 def test_missing_article_raises_unavailable_while_the_article_service_is_down(no_owner) -> None:
@@ -173,6 +174,7 @@ def test_missing_article_raises_unavailable_while_the_article_service_is_down(no
 def test_liked_is_looked_up_with_the_readers_token(owners: FakeOwners, feed: Feed, monkeypatch) -> None:
     monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
     feed.deliver(*written(100).events)
+    owners.know(written(100))
     owners.likes = {("100", "Bearer minji")}
     assert selectors.article_get("100").body["liked"] is None
     assert selectors.article_get("100", authorization="Bearer minji").body["liked"] is True

@@ -16,7 +16,7 @@ import pytest
 from django.test import Client
 from event_histories import History
 from fake_owners import FakeOwners
-from read_view import tasks
+from read_view import results, tasks
 from read_view.projection import SHAPE
 from reading_suite import Feed, contents
 from redis import Redis
@@ -281,13 +281,14 @@ def test_unexpected_exception_is_reported_and_ends_only_that_run(
     ("state", "message"), [("lost database", "has lost its database"), ("not examined", "has a new database")]
 )
 def test_comparison_deletes_nothing_while_a_service_reports_a_lost_database(
-    histories: list[History], owners: FakeOwners, state: str, message: str
+    histories: list[History], owners: FakeOwners, store, state: str, message: str
 ) -> None:
     # The services have no articles, and `log` is what they report about their database compared with the Kafka log.
     owners.histories, owners.log = {}, state
     found = report()
     assert (found["repaired"], found["complete"]) == (0, False)
     assert message in found["problem"]
+    store.mark_ends(results.ALL_PARTITIONS)
     assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 200
     owners.log = "agrees"
     assert report()["repaired"] > 0

@@ -121,7 +121,7 @@ def test_lagging_index_returns_only_results_that_the_other_services_confirm(
         known = articles if url.endswith("/v1/articles/states") else comments
         return {"items": [known[key] | {"id": key} for key in ids.split(",") if key in known]}
 
-    monkeypatch.setattr("search.owners._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
     assert index.ask("댓글")["count"] == 9
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
     page = index.ask("댓글")
@@ -137,7 +137,7 @@ def test_index_that_is_far_behind_gets_a_503_when_results_cannot_be_confirmed(
         raise Unavailable(url)
 
     article = index.write("서울")
-    monkeypatch.setattr("search.owners._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS)
     assert index.found("서울") == [article.article_id]
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS + 1)
@@ -176,3 +176,46 @@ def test_next_page_keeps_the_query_without_particles(index: Index, sort: str) ->
     second = index.ask("자전거를", cursor=cursor, sort=sort)
     assert (second["query"], [hit["article_id"] for hit in second["items"]]) == ("자전거", [older.article_id])
     assert index.found("자전거를") == [exact.article_id]
+
+
+def test_current_index_is_confirmed_as_far_as_possible_while_a_relay_lags(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    kept, _deleted = index.write("댓글"), index.write("댓글")
+    index.take(kept.comment())
+    assert index.ask("댓글")["may_be_stale"] is False
+
+    def get(url: str, ids: str) -> dict[str, Any]:
+        if url.endswith("/v1/comments/states"):
+            raise Unavailable(url)
+        return {"items": [{"id": kept.article_id, "board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}]}
+
+    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading._lag.is_behind", lambda lag_ms, *owners: "comment" in owners)
+    assert index.found("댓글") == [kept.article_id, "1001"]
+    assert index.ask("댓글")["may_be_stale"] is True
+
+
+@pytest.mark.parametrize("block", [7, 100])
+@pytest.mark.parametrize("deletes_unseen", [False, True])
+@pytest.mark.full
+def test_paging_skips_nothing_while_results_are_deleted(index: Index, monkeypatch, block: int, deletes_unseen: bool) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", block)
+    written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(24)]
+    index.take(*(event for _, event in written))
+    unseen = {history.article_id: history for history, _ in written}
+    cursor = ""
+    while cursor is not None:
+        page = index.ask("서울", page_size=3, cursor=cursor)
+        cursor = page["next_cursor"]
+        seen = [unseen.pop(hit["article_id"]) for hit in page["items"]]  # A repeated result raises KeyError.
+        index.take(*(history.delete() for history in seen[1:]))
+        if deletes_unseen and cursor is not None:
+            (next_id,) = index.found("서울", page_size=1, cursor=cursor)
+            index.take(unseen.pop(next_id).delete())
+    assert unseen == {}
+
+
+def test_cursor_of_three_numbers_continues_by_rank(index: Index) -> None:
+    for count in range(1, 5):
+        index.write(content="서울 " * count)
+    tier, place, *_ = index.ask("서울", page_size=2)["next_cursor"].split("-")
+    assert index.found("서울", cursor=f"{tier}-{place}-2") == index.found("서울")[2:]

@@ -9,6 +9,7 @@ An entry groups ("folds") the notifications of one kind about one article. The r
 from collections.abc import Sequence
 from typing import Any
 
+from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.db.models import Q
 from drf_spectacular.utils import extend_schema
@@ -24,6 +25,8 @@ from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
 
 from notification import badges, selectors, services
+from notification._confirming import confirm
+from notification._freshness import freshness
 from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
 Json = dict[str, Any]
@@ -39,6 +42,7 @@ class ArticleOutput(serializers.Serializer[Any]):
     article_shown = serializers.BooleanField(help_text="False if the article is deleted or hidden.")
     article_blocked = serializers.BooleanField(help_text="Whether the caller has blocked the writer of the article.")
     muted = serializers.BooleanField(help_text="Whether the caller has muted the article.")
+    may_be_stale = may_be_stale_field()
 
 
 class NotificationOutput(ArticleOutput):
@@ -74,17 +78,20 @@ class CountsOutput(serializers.Serializer[Any]):
 class EntryListOutput(CountsOutput):
     items = EntryOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+    may_be_stale = may_be_stale_field()
     delayed = serializers.BooleanField(help_text="Whether the worker lags, and so may have missed a deletion.")
 
 
 class CauseListOutput(serializers.Serializer[Any]):
     items = NotificationOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+    may_be_stale = may_be_stale_field()
 
 
 class MuteListOutput(serializers.Serializer[Any]):
     items = ArticleOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+    may_be_stale = may_be_stale_field()
 
 
 class EntryQuery(PageQuery):
@@ -130,6 +137,7 @@ class FollowOutput(ArticleOutput, FollowingOutput):
 class FollowListOutput(serializers.Serializer[Any]):
     items = FollowOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+    may_be_stale = may_be_stale_field()
 
 
 class NoticeOutput(serializers.Serializer[Any]):
@@ -184,16 +192,32 @@ def _entry_items(member_id: int, entries: Sequence[selectors.Entry]) -> list[Jso
 class OwnView(APIView):  # The base of the views that serve only the signed-in caller's own data.
     permission_classes = (IsAuthenticated,)
 
-    def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
-        """Serialize `body`, and blank the texts of private articles. A lagging worker may miss deletions: then null all texts."""
-        body["delayed"] = badges.is_delayed()
+    def respond(self, output: type[serializers.Serializer[Any]], body: Json, *, is_for_mail: bool = False) -> Response:
+        """Serialize `body` without the texts of private articles. While events are late, the texts are confirmed first.
+
+        All texts are null if the response is `delayed`.
+        """
         items = body.get("items", [body])  # A body without `items` is one item.
         readable_ids = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
         for item in items:
             if item["article_id"] not in readable_ids:
                 item.update(title="", excerpt="", article_shown=False, article_blocked=False)
-            if body["delayed"]:
+        is_delayed, may_be_stale = badges.is_delayed(), False
+        if is_delayed or freshness.is_behind():
+            stored_items = items
+            items, may_be_stale = confirm(stored_items)
+            # A mail cannot be taken back, so it waits until its texts, groups and counts are right.
+            if is_for_mail and (may_be_stale or items != stored_items):
+                is_delayed = True
+        for item in items:
+            item["may_be_stale"] = may_be_stale
+            if is_delayed:
                 item["title"] = item["excerpt"] = None
+        if "items" in body:
+            kept_items = [item for item in items if not item.get("is_gone")]
+            body |= {"items": kept_items, "delayed": is_delayed, "may_be_stale": may_be_stale}
+        else:
+            (body,) = items
         return Response(output(body).data)
 
 
@@ -311,7 +335,8 @@ class SelectionView(OwnView):
             entries = selectors.entries(member_id, after=None, limit=MAIL_ENTRIES_MAX, only=only)
         else:
             entries = selectors.unfolded(member_id, limit=MAIL_ENTRIES_MAX, only=only)
-        return self.respond(EntryListOutput, listed(_entry_items(member_id, entries), None) | selectors.counts(member_id, only))
+        selection = listed(_entry_items(member_id, entries), None) | selectors.counts(member_id, only)
+        return self.respond(EntryListOutput, selection, is_for_mail=True)
 
 
 class FollowsView(OwnView):

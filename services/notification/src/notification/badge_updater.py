@@ -18,11 +18,13 @@ from board_rules.reading.policy import MEMBERS
 from django.db import Error, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
+from servicekit.consuming.reads import now_ms
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
 from servicekit.rest.problems import Unavailable
 
 from notification import badges
+from notification._freshness import store_ends
 from notification.models import RETENTION, Broadcast, Decision, Notification
 
 log = logging.getLogger(__name__)
@@ -35,6 +37,8 @@ LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
 PAUSE_SECONDS = 0.02
 # The interval of the full comparison. It catches changes without an event: expired rows, and writes that Valkey lost in a crash.
 COMPARE_SECONDS = 600.0
+# The least time between two writes of when the partitions were at their ends. The API trusts these times for five seconds.
+_ENDS_SECONDS = 1.5
 
 
 class BadgeUpdater:
@@ -50,6 +54,8 @@ class BadgeUpdater:
         self._reported_state = b""  # The state in the last heartbeat.
         self._fetched: set[Partition] = set()  # The assigned partitions whose end offset is known.
         self._assigned_partitions: set[Partition] = set()
+        self._ends_ms: dict[Partition, int] = {}  # When each assigned partition was last at its end, or 0 if it never was.
+        self._ends_due_at = -math.inf
         self._worker_id = uuid.uuid4().hex
         self._ids_to_compare: list[int] = []  # The members that the running full comparison has yet to check.
         self._policy_key = ""  # Identifies the reading policy at the last full comparison.
@@ -65,7 +71,8 @@ class BadgeUpdater:
             # A new partition's previous owner may have died between a commit and its badge update, so compare all badges now.
             self._compared_at = -math.inf
         self._assigned_partitions = set(progress)
-        if self._state() != self._reported_state:
+        self._ends_ms = {key: now_ms() if state.is_at_end else self._ends_ms.get(key, 0) for key, state in progress.items()}
+        if self._state() != self._reported_state or time.monotonic() >= self._ends_due_at:
             badges.changed_members.wake()  # Makes `run` send the new state at once.
 
     def _state(self) -> bytes:
@@ -97,6 +104,9 @@ class BadgeUpdater:
     def run_once(self, member_ids: set[int]) -> None:
         try:
             badges.publish_counts(member_ids)
+            if time.monotonic() >= self._ends_due_at:
+                self._ends_due_at = time.monotonic() + _ENDS_SECONDS
+                store_ends(self._ends_ms)
             if time.monotonic() - self._heartbeat_at >= HEARTBEAT_SECONDS or self._state() != self._reported_state:
                 self._send_heartbeat()
             badges.publish_counts(self._ids_to_compare[: badges.BATCH])

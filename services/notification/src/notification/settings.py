@@ -17,5 +17,6 @@ REBUILD = "notification.rebuilding.rebuild"  # What `manage.py rebuild` calls to
 # To erase deleted texts from Kafka, all other data is published again. The consumer has applied that data, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
+COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
 SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at startup: keeps the cached copy of those read permissions current.

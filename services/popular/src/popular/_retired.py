@@ -1,12 +1,15 @@
 """Released functions that the service itself does not use. `_aliases` keeps them at their former paths."""
 
+from datetime import date
+from typing import Any
 from zoneinfo import ZoneInfo
 
 from board_events import article, comment
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.envelope import Envelope
 
-from popular import consumers
+from popular import consumers, selectors
 from popular.documents import Document
 from popular.projection import day_of, take_count, take_removed, take_views, take_written
 
@@ -44,3 +47,8 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
 def make_projection() -> DocumentProjection:  # The setting PROJECTION may name this function.
     return consumers.PROJECTION
+
+
+def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
+    """Return the items of `selectors.confirmed_list`."""
+    return selectors.confirmed_list(day, scope).items

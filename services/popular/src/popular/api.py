@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import OpenApiParameter, extend_schema
@@ -39,6 +40,7 @@ class PopularOutput(serializers.Serializer[Any]):
     date = serializers.DateField()
     items = ItemOutput(many=True)
     weights = WeightsOutput(allow_null=True, help_text="The points for each; null if the score is not a weighted sum.")
+    may_be_stale = may_be_stale_field()
 
 
 class PopularView(APIView):
@@ -47,6 +49,6 @@ class PopularView(APIView):
     @extend_schema(parameters=[DATE], responses=PopularOutput)
     def get(self, request: Request) -> Response:
         day = selectors.parse_day(request.query_params.get("date"))
-        items = selectors.popular_list(day, scope_of(request))
+        items, may_be_stale = selectors.confirmed_list(day, scope_of(request))
         weights = find_weights((item["like_count"], item["comment_count"], item["view_count"]) for item in items)
-        return Response({"date": day.isoformat(), "items": items, "weights": weights})
+        return Response({"date": day.isoformat(), "items": items, "weights": weights, "may_be_stale": may_be_stale})

@@ -4,11 +4,12 @@ import re
 from dataclasses import replace
 from datetime import date, datetime, timedelta
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
+from board_rules.reading._lag import ARTICLE_SERVICE, current_articles, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
-from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import live_store
+from servicekit.consuming.positions import DependencyDown, Partition
+from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.reads import Ranking
 from servicekit.consuming.store import ProjectionStore
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
@@ -17,15 +18,25 @@ from popular import projection
 from popular.documents import Document
 
 SIZE = 10
-# If some of a day's best are private, further ones are read in batches, up to about this many.
+# If some of a day's best are private or deleted, further ones are read in batches, up to about this many.
 BATCH, CANDIDATES_MAX = 100, 1000
 DAYS = 7  # How many days have a list, including today.
 DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
+class PopularList(NamedTuple):
+    items: list[dict[str, Any]]
+    may_be_stale: bool  # Whether the ranking lags, and the article service did not respond.
+
+
 @cache
 def _store() -> ProjectionStore:
     return live_store()
+
+
+@cache
+def _partitions() -> list[Partition]:
+    return configured_projection().partitions
 
 
 def today() -> date:
@@ -49,25 +60,52 @@ def parse_day(text: str | None) -> date:
     return day
 
 
-def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
-    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey."""
+def confirmed_list(day: date, scope: Scope = UNRESTRICTED) -> PopularList:
+    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey.
+
+    While the ranking lags, the article service confirms them.
+    """
     articles: dict[str, Document] = {}
+    may_be_stale = False
     # A `Ranking` is a page of the day's sorted set. It is larger for a caller from whom private articles may be hidden.
     ranking = Ranking(f"day:{day.isoformat()}", limit=SIZE if scope.sees_all else 2 * SIZE)
     while len(articles) < SIZE and ranking.skip < CANDIDATES_MAX:
         try:
-            rows = _store().read(projection.ARTICLE, ranking).found
+            read = _store().read(projection.ARTICLE, ranking)
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
-        # A corrupt document is None: skip it. The stored board may be outdated, so `scope.readable` checks the current one.
+        rows = read.found
+        # A corrupt document is None: skip it.
         documents = {row.id: row.document for row in rows if row.document is not None and projection.is_shown(row.document)}
-        candidate_ids = (key for key, document in documents.items() if scope.may_read_board(document["content"]["board_id"]))
-        readable_ids = scope.readable(candidate_ids)
-        articles |= {key: document for key, document in documents.items() if key in readable_ids}
+        documents = _readable(documents, scope)
+        if not may_be_stale and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
+            try:
+                documents = _readable(_confirmed(documents), scope)  # Confirming can reveal a move to a private board.
+            except Unavailable:
+                may_be_stale = True
+        articles |= documents
         if len(rows) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    return [_item(rank, *article) for rank, article in enumerate(list(articles.items())[:SIZE], start=1)]
+    items = [_item(rank, *article) for rank, article in enumerate(list(articles.items())[:SIZE], start=1)]
+    return PopularList(items, may_be_stale)
+
+
+def _readable(documents: dict[str, Document], scope: Scope) -> dict[str, Document]:
+    """Drop private articles. The stored board may be outdated, so `scope.readable` checks the current one too."""
+    candidate_ids = (key for key, document in documents.items() if scope.may_read_board(document["content"]["board_id"]))
+    readable_ids = scope.readable(candidate_ids)
+    return {key: document for key, document in documents.items() if key in readable_ids}
+
+
+def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
+    """Drop the articles that are deleted or hidden by now, and give the others their current titles and boards."""
+    articles = current_articles(documents)
+    return {
+        key: projection.take_content(document, articles[int(key)], projection.board_zone(), deleted=False)
+        for key, document in documents.items()
+        if int(key) in articles
+    }
 
 
 def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:

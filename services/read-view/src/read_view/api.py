@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import Any, TypeVar
 
 import msgspec
+from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
@@ -26,6 +27,7 @@ from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import NotFound
 
 from read_view import results, selectors
+from read_view._confirming import confirm_list
 from read_view.projection import NEW, SORTS
 
 EVICTED = "X-Evicted-Below"  # Articles with lower ids may have been evicted from Valkey.
@@ -73,6 +75,7 @@ class ArticleOutput(SummaryOutput):
     excerpt = None  # type: ignore[assignment]  # removes the inherited field
     content = serializers.CharField()
     liked = serializers.BooleanField(allow_null=True, help_text="Whether the caller likes it; null without a token.")
+    may_be_stale = may_be_stale_field()
 
 
 class ArticleListOutput(serializers.Serializer[Any]):
@@ -84,6 +87,7 @@ class ArticleListOutput(serializers.Serializer[Any]):
     )
     total = serializers.IntegerField(help_text="The number of articles in the list; an estimate if `X-Source` is `origin`.")
     deleted = serializers.ListField(child=IdField(), required=False, help_text="Those of `ids` that were deleted.")
+    may_be_stale = may_be_stale_field()
 
 
 PAGE_MAX = 10
@@ -153,7 +157,8 @@ class ArticlesView(ReadingView):
             return _respond_list(request, selectors.articles_by_id(ids, whole=query["view"] == FULL))
         board_id = str(query["board_id"]) if "board_id" in query else None
         page = _page(request, query)  # `page.behind` is the cursor, whose sort order overrides the parameter.
-        return _respond_list(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
+        sort = page.behind.sort if page.behind else query["sort"]
+        return _respond_list(request, selectors.article_list(board_id, page, sort), board_id)
 
 
 class WriterView(ReadingView):
@@ -197,8 +202,11 @@ class ArticleView(ReadingView):
         return _with_provenance(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
 
 
-def _respond_list(request: Request, result: results.Result) -> HttpResponse:
-    return _respond(request, selectors.only_readable(result, scope_of(request)))
+def _respond_list(request: Request, result: results.Result, board_id: str | None = None) -> HttpResponse:
+    # Private articles are dropped first, because `may_be_stale` would otherwise reveal that there are some.
+    scope = scope_of(request)
+    readable = selectors.only_readable(result, scope)
+    return _respond(request, confirm_list(readable, scope, board_id))
 
 
 def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResponse:

@@ -99,7 +99,7 @@ def list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resul
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
     if page.is_first:
         body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
-    return Result(body, provenance_of(OWNER, read))
+    return Result(body, replace(provenance_of(OWNER, read), needs_confirming=False))
 
 
 @dataclass(frozen=True)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, Self, TypeGuard
 
+from board_rules.reading._lag import ARTICLE_SERVICE, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
@@ -43,6 +44,7 @@ class Provenance:
     age_ms: int | None  # The age of the last event that the projection has applied; None before the first one.
     lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if it never was.
     evicted_below: int | None = None  # Articles with lower ids may have been evicted; None if none was.
+    needs_confirming: bool = False  # Whether the result has articles of a projection that may have missed their deletion.
 
 
 @dataclass(frozen=True)
@@ -105,7 +107,9 @@ def unavailable_if_valkey_is_down() -> Iterator[None]:
 
 
 def provenance_of(source: str, read: ReadResult) -> Provenance:
-    return Provenance(source, read.age_ms(), read.lag_ms(ALL_PARTITIONS), read.cutoff.id if read.cutoff else None)
+    lag_ms = read.lag_ms(ALL_PARTITIONS)
+    evicted_below = read.cutoff.id if read.cutoff else None
+    return Provenance(source, read.age_ms(), lag_ms, evicted_below, needs_confirming=is_behind(lag_ms, ARTICLE_SERVICE))
 
 
 def has_versions(document: Document, versions: dict[str, int]) -> bool:

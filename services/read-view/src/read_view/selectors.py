@@ -11,6 +11,7 @@ last comment (ACTIVE) or likes (LIKED). `fallback` explains a read's `cutoff` an
 
 import logging
 from collections.abc import Sequence
+from dataclasses import replace
 
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS
 from board_rules.reading.policy import Scope
@@ -20,6 +21,7 @@ from servicekit.consuming.reads import may_be_evicted
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import fallback, projection
+from read_view._confirming import confirm_article
 from read_view.documents import Document
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, NEW
 from read_view.results import (
@@ -78,7 +80,7 @@ def article_get(
     """Return one article with its text and its counts.
 
     If the projection lacks it, or has lower versions than `at_least` and `moderation_at_least`, the owning services are asked. If
-    they are down, the result can have lower versions than those requested.
+    they are down, the result can have lower versions than those requested. The copy of a lagging projection is confirmed.
 
     `authorization` is the reader's Authorization header. With it, `liked` says whether the reader likes the article, which takes
     a request to the article service. A caller who has `liked` from an earlier response can pass that response's `like_version` as
@@ -109,6 +111,14 @@ def article_get(
     body = summary_of(article, article.document)
     del body["excerpt"]
     body["content"] = projection.text(article.document)
+    body["may_be_stale"] = False
+    if source == PROJECTION and provenance.needs_confirming:
+        confirmed_body = confirm_article(body)
+        if confirmed_body is None:
+            raise Deleted(article_id, replace(provenance, source=OWNER))
+        if confirmed_body["version"] != body["version"]:
+            provenance = replace(provenance, source=OWNER)
+        body = confirmed_body
     # The likes have changed since the caller's earlier response, so the request that was skipped above is needed after all.
     if authorization is not None and liked_known_at not in (None, body["like_version"]):
         future = owning_services().request_liked(article_id, authorization)

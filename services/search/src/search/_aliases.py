@@ -5,6 +5,7 @@ ALIASES = {
     "search.consumer": "search.indexing",
     "search.positions:Standing": "search.positions:Freshness",  # A name in a module.
     "search.positions:IndexPositions.standing": "freshness",  # A method or attribute of a class.
+    "search.owners:TIMEOUT_SECONDS": "board_rules.reading._lag:TIMEOUT_SECONDS",
     "search.projection:Indexing": "search.indexing:Indexing",
     "search.projection:Data": "search._retired:Data",
     "search.projection:HANDLERS": "search._retired:HANDLERS",

@@ -8,6 +8,7 @@ import re
 from datetime import datetime
 from typing import Any
 
+from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.core.exceptions import PermissionDenied
 from drf_spectacular.types import OpenApiTypes
@@ -58,7 +59,8 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")  # The three numbers of a `ranking.Cursor`.
+    # The numbers of a `ranking.Cursor`, of which the last three are optional.
+    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}((-(0|{ID})){{3}})?({BY_STEMS})?")
 
 
 class MarkedOutput(serializers.Serializer[Any]):
@@ -99,6 +101,7 @@ class SearchOutput(serializers.Serializer[Any]):
         help_text="One request could not check all texts. `next_cursor` continues the search."
     )
     index = IndexOutput()
+    may_be_stale = may_be_stale_field()
     query = serializers.CharField(allow_blank=True, help_text="The query that was used: `q`, unless `without_particles`.")
     without_particles = serializers.BooleanField(help_text="`q` found nothing, and these are the results of its words' stems.")
 
@@ -133,6 +136,10 @@ def _hit(hit: selectors.Hit) -> dict[str, Any]:
     return {**_fields(hit.entry), "article_writer_id": str(hit.article_writer_id), **texts}
 
 
+def _cursor_text(cursor: Cursor) -> str:
+    return "-".join(str(number) for number in cursor if number is not None)
+
+
 def _digests(entry: Entry) -> dict[str, str]:
     digests = {"digest": hashlib.sha256(f"{entry.title or ''}\n{entry.content}".encode()).hexdigest()}
     if entry.poll_text:
@@ -151,9 +158,10 @@ class SearchView(APIView):
         cursor = Cursor(*map(int, position.split("-"))) if position else None
         result = selectors.search(query["q"], filters, size=query["page_size"], cursor=cursor, by_stems=bool(by_stems), **options)
         suffix = BY_STEMS if result.stems else ""
-        next_cursor = "-".join(map(str, result.next_cursor)) + suffix if result.next_cursor else None
+        next_cursor = _cursor_text(result.next_cursor) + suffix if result.next_cursor else None
         body = listed(list(map(_hit, result.hits)), next_cursor)
         body |= {"query": result.stems or query["q"], "without_particles": result.stems is not None}
+        body["may_be_stale"] = result.may_be_stale
         counts = {"count": result.count, "has_more": result.has_more, "partial": result.is_partial}
         return Response({**body, **counts, "index": {"state": selectors.state_of(result.freshness), **vars(result.freshness)}})
 

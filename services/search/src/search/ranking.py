@@ -8,7 +8,6 @@ newer texts have higher places. A `Match` is a query over a range of places, and
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import islice
 from typing import NamedTuple
 
 from servicekit.rest.pagination import PAGE_SIZE_MAX
@@ -26,14 +25,22 @@ READ_MAX = 2000  # Only this many characters at the beginning of a text count fo
 # As in BM25, further occurrences add less and less, and count less in a text that is longer than usual.
 SATURATION, LENGTH_WEIGHT, USUAL_LENGTH = 1.2, 0.75, 300
 TITLE_WEIGHT = 3
+_SCORE_SCALE = 10**12  # Scores are scaled to whole numbers, which a cursor holds exactly.
 
 
 class Cursor(NamedTuple):
-    """The start of a page: skip `skipped` matches of the block whose scan starts at `place`."""
+    """The start of a page, in the block whose scan starts at `place`.
+
+    By relevance, the block ends at `last_place`, and the page begins with the match that has `next_score` and `next_place`, or
+    with the next worse one. No deletion shifts these. A cursor without them skips `skipped` matches of the block instead.
+    """
 
     tier: int
     place: int
     skipped: int = 0
+    last_place: int | None = None
+    next_score: int | None = None
+    next_place: int | None = None
 
 
 # Each match's place, and the cursor of a page that begins with it. A last item without a place resumes an unfinished scan.
@@ -66,34 +73,50 @@ def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cu
         OTHERS: replace(match, without=title_terms),
         ALL: match,
     }
-    start_tier, highest, skipped = start or Cursor(TITLES, PLACE_MAX)
-    for tier in (TITLES, OTHERS) if start_tier == TITLES else (start_tier,):
+    cursor = start or Cursor(TITLES, PLACE_MAX)
+    for tier in (TITLES, OTHERS) if cursor.tier == TITLES else (cursor.tier,):
         while True:
-            block = scan(LIVE.engine, replace(tiers[tier], highest=min(match.highest, highest)), BLOCK)
-            if start is None and (tier, highest) == (TITLES, PLACE_MAX) and block.has_no_match:
+            block = scan(LIVE.engine, replace(tiers[tier], highest=min(match.highest, cursor.place)), BLOCK)
+            if start is None and (tier, cursor.place) == (TITLES, PLACE_MAX) and block.has_no_match:
                 # No title matches, so `first` is the first block of OTHERS, and its extra last place starts the next block.
                 yield from _by_score(first._replace(places=first.places[:BLOCK]), OTHERS, words)
                 yield from by_relevance(match, phrases, first, Cursor(OTHERS, first.places[BLOCK]))
                 return
-            yield from _by_score(block, tier, words, skipped)
+            last_place = cursor.last_place or 0
+            own_places = [place for place in block.places if place >= last_place]
+            if own_places != block.places:
+                # After deletions the scan reaches into the next block, whose best matches would sort before the cursor.
+                yield from _by_score(Scan(own_places, block.start), tier, words, cursor)
+                cursor = Cursor(tier, last_place - 1)
+                continue
+            yield from _by_score(block, tier, words, cursor)
             if block.resume_at is not None:  # The scan hit its limit, which ends the page.
                 return
             if len(block.places) < BLOCK:  # This tier has no more matches.
                 break
-            highest, skipped = block.places[-1] - 1, 0
-        highest, skipped = PLACE_MAX, 0  # The next tier starts at the newest text again.
+            cursor = Cursor(tier, block.places[-1] - 1)
+        cursor = Cursor(OTHERS, PLACE_MAX)  # The next tier starts at the newest text again.
 
 
-def _by_score(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:  # Yields a block's matches, best first.
+def _by_score(block: Scan, tier: int, words: Sequence[str], start: Cursor | None = None) -> Ranked:
+    """Yield a block's matches from `start` on, best first."""
     texts = Entries(LIVE).beginnings(block.places, READ_MAX) if block.places else []
     scores = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in texts), reverse=True)
-    for rank, (_, place) in islice(enumerate(scores), skipped, None):
-        yield place, Cursor(tier, block.start, rank)
+    for rank, (score, place) in enumerate(scores):
+        if start is None or not _is_before(start, rank, score, place):
+            yield place, Cursor(tier, block.start, rank, block.places[-1], score, place)
     if block.resume_at is not None:
         yield None, Cursor(tier, block.resume_at)
 
 
-def _score(title: str, content: str, words: Sequence[str]) -> float:
+def _is_before(cursor: Cursor, rank: int, score: int, place: int) -> bool:
+    """Whether a match of the cursor's block was on an earlier page."""
+    if cursor.next_score is None or cursor.next_place is None:
+        return rank < cursor.skipped
+    return (score, place) > (cursor.next_score, cursor.next_place)
+
+
+def _score(title: str, content: str, words: Sequence[str]) -> int:
     """Estimate a text's relevance by counting substrings. The engine has found each word, so each counts at least once."""
     damping = SATURATION * (1 - LENGTH_WEIGHT + LENGTH_WEIGHT * len(content) / USUAL_LENGTH)
     score, unspaced = 0.0, title.replace(" ", "").replace(",", "")
@@ -102,7 +125,7 @@ def _score(title: str, content: str, words: Sequence[str]) -> float:
         # Korean words and numbers (not `islower`) may be spaced differently in the title, so longer ones ignore its spaces.
         is_in_title = word in title or (len(word) > 2 and not word.islower() and word in unspaced)
         score += count / (count + damping) + TITLE_WEIGHT * is_in_title
-    return score
+    return round(score * _SCORE_SCALE)
 
 
 def _root(word: str) -> str:

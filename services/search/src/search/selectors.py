@@ -1,7 +1,7 @@
 """Runs a search, and returns a page of results from the boards that the reader may read.
 
-Invariant: no result is stale by more than a moment, compared with Kafka's log. Either the index had no lag just now, or the
-article and comment services have confirmed the page. Changes that still wait in their outboxes are not known here.
+Invariant: no result is stale by more than a moment, unless its page says so. Either the index and the outboxes of the article and
+comment services had no lag just now, or these services have confirmed the page.
 
 An entry is an indexed article or comment, and its "place" is its number in the index, which sorts by creation time. LIVE names
 the index tables in use. A `Match` is a query for the index, a `Scan` is its result, and `Marked` is a text with highlights.
@@ -13,10 +13,11 @@ from datetime import datetime
 from functools import partial
 from itertools import islice
 
+from board_rules.reading import _lag
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.rest.problems import Unavailable
 
-from search import queries, ranking, text
+from search import owners, queries, ranking, text
 from search.engines import Match
 from search.entries import PLACE_MAX, Entries, Entry, first_place
 from search.marking import Marked, Marker
@@ -28,7 +29,7 @@ from search.tables import LIVE
 # The consumer reports about once a second that it has no lag. After this long without a report, results are confirmed.
 TRUSTED_MS = 1500
 # From this age on, the index is reported as behind, and a search fails if its results cannot be confirmed.
-BEHIND_MS = 5000
+BEHIND_MS = _lag.BEHIND_MS
 RELEVANCE, NEWEST = SORTS = ("relevance", "newest")
 BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
 
@@ -58,6 +59,7 @@ class Page:
     freshness: Freshness
     stems: str | None = None
     is_partial: bool = False
+    may_be_stale: bool = False  # Whether the hits needed confirming, and a service did not respond.
 
 
 def state_of(freshness: Freshness) -> str:
@@ -102,10 +104,12 @@ def search(
     places = [place for place, _ in pairs[:size] if place is not None]
     next_cursor = pairs[-1][1] if len(pairs) > len(places) else None  # The pair beyond this page has the next page's cursor.
     is_partial = newest.resume_at is not None or any(place is None for place, _ in pairs)
-    hits = _hits(places, phrases, freshness) if places else []
-    if not _is_trusted(freshness):
+    is_trusted = _is_trusted(freshness)
+    entries, headings, may_be_stale = _readable(places, freshness, is_trusted=is_trusted)
+    hits = _hits(entries, headings, phrases) if entries else []
+    if not is_trusted:
         # Count only this page's hits: the matches on other pages are not confirmed, and may be hidden by now.
-        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), freshness, stems, is_partial)
+        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), freshness, stems, is_partial, may_be_stale)
     has_more = is_partial or len(newest.places) > ranking.BLOCK
     return Page(hits, next_cursor, min(len(newest.places), ranking.BLOCK), has_more, freshness, stems, is_partial)
 
@@ -120,11 +124,12 @@ def _match(
 
 
 def _is_trusted(freshness: Freshness) -> bool:
-    return freshness.age_ms is not None and freshness.age_ms <= TRUSTED_MS
+    if freshness.age_ms is None or freshness.age_ms > TRUSTED_MS:
+        return False
+    return not _lag.is_behind(freshness.age_ms, _lag.ARTICLE_SERVICE, _lag.COMMENT_SERVICE)
 
 
-def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], freshness: Freshness) -> list[Hit]:
-    entries, headings = _readable(places, freshness)
+def _hits(entries: Sequence[Entry], headings: owners.Headings, phrases: Sequence[queries.Phrase]) -> list[Hit]:
     marker, hits = Marker(phrases), []  # A `Marker` highlights the phrases in a text.
     for entry in entries:
         if entry.article_id in headings:  # Otherwise its article is deleted or hidden.
@@ -151,16 +156,28 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
     return with_quotations if with_quotations.marks else excerpt
 
 
-def _readable(places: Sequence[int], freshness: Freshness) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
-    """Return the entries that may be shown, and the title and writer of their articles."""
-    entries = Entries(LIVE)
-    candidates = entries.at(places)
-    if not _is_trusted(freshness):
-        from search.owners import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
+def _readable(places: Sequence[int], freshness: Freshness, *, is_trusted: bool) -> tuple[list[Entry], owners.Headings, bool]:
+    """Return the entries that may be shown, the title and writer of their articles, and whether these may be stale."""
+    if not places:
+        return [], {}, False
+    entries = Entries(LIVE).at(places)
+    if is_trusted:
+        return entries, _indexed_headings(entries), False
+    if state_of(freshness) != CURRENT:
+        entries, headings = owners.confirm(entries)
+        return entries, headings, False
+    # An index that lags by at most BEHIND_MS is served even if a service cannot confirm it.
+    may_be_stale = False
+    try:
+        entries, headings = owners.confirm_articles(entries)
+    except Unavailable:
+        headings, may_be_stale = _indexed_headings(entries), True
+    try:
+        entries = owners.confirm_comments(entries)
+    except Unavailable:
+        may_be_stale = True
+    return entries, headings, may_be_stale
 
-        try:
-            return confirm(candidates)
-        except Unavailable:
-            if state_of(freshness) != CURRENT:  # An index that lags by at most BEHIND_MS is served unconfirmed.
-                raise
-    return candidates, entries.headings(sorted({entry.article_id for entry in candidates}))
+
+def _indexed_headings(entries: Sequence[Entry]) -> owners.Headings:
+    return Entries(LIVE).headings(sorted({entry.article_id for entry in entries}))

@@ -10,10 +10,9 @@ from django.conf import settings
 from django.http import HttpRequest
 from rest_framework.request import Request
 from servicekit.rest.neighbours import Neighbours
-from servicekit.rest.pagination import PAGE_SIZE_MAX
-from servicekit.rest.problems import Unavailable
 from servicekit.rest.server import WEB_THREADS
 
+from board_rules.reading._lag import fetch_states
 from board_rules.reading.routes import credentials_of
 
 
@@ -34,12 +33,7 @@ def confirmed(request: HttpRequest | Request, rows: Iterable[Row]) -> list[Row]:
     Raises Unavailable, which becomes a 503, if the article service does not respond.
     """
     candidates, url = list(rows), f"{settings.ARTICLE_URL}/v1/articles/states"
-    versions: dict[int, int] = {}
-    for start in range(0, len(candidates), PAGE_SIZE_MAX):
-        ids = ",".join(str(row.id) for row in candidates[start : start + PAGE_SIZE_MAX])
-        # With the sender's credentials, the article service leaves out what they may not read.
-        response = _neighbours.get(url, authorization=credentials_of(request), ids=ids)
-        if response is None:
-            raise Unavailable(f"404 at {url}")
-        versions |= {int(item["id"]): item["version"] for item in response["items"]}
+    # With the sender's credentials, the article service leaves out what they may not read.
+    articles = fetch_states(_neighbours, url, (row.id for row in candidates), authorization=credentials_of(request))
+    versions = {article_id: article["version"] for article_id, article in articles.items()}
     return [row for row in candidates if versions.get(int(row.id)) == row.version]

@@ -1,0 +1,98 @@
+"""What read-view serves while its consumer, or the relay of the article service, is behind."""
+
+import time
+from collections.abc import Callable
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from board_rules.reading import _lag
+from django.test import Client
+from event_histories import History, joined
+from fake_owners import FakeOwners
+from private_reading import Reading, reading
+from read_view import results
+from servicekit.consuming import reads
+from servicekit.outbox._watermarks import Watermarks
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime.circuit_breaker import CircuitBreaker
+
+__all__ = ["reading"]
+KEPT, HIDDEN, DELETED, EMPTIED = IDS = ("101", "102", "103", "104")
+BY_IDS = f"articles?ids={','.join(IDS)}"
+LISTS = ("articles", "articles?board_id=1&sort=liked&view=short", "writers/5/articles", BY_IDS)
+SetLag = Callable[[int, int | None], None]
+
+
+@pytest.fixture
+def set_lag(feed, store, owners: FakeOwners, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> SetLag:
+    """Remove three posts without delivering the events. Return a function that sets the consumer's and the relay's lag."""
+    monkeypatch.setattr(_lag, "_watermarks", Watermarks())
+    feed.deliver(joined("5", "민지"))
+    for article_id in IDS:
+        history = History(article_id)
+        feed.deliver(history.create(title="kept" if article_id == KEPT else "secret"), history.pin(), history.comment())
+        owners.know(history)
+    owners.histories[HIDDEN].hide()
+    owners.histories[DELETED].delete()
+    owners.histories[EMPTIED].update(title="-")
+
+    def set_lag(consumer_seconds: int, relay_seconds: int | None) -> None:
+        now_ms = reads.now_ms()
+        store.mark_ends(results.ALL_PARTITIONS)
+        monkeypatch.setattr(reads, "now_ms", lambda: now_ms + 1000 * consumer_seconds)
+        if relay_seconds is not None:
+            Watermarks().store("article", time.time() - relay_seconds)
+
+    return set_lag
+
+
+def get(path: str) -> Any:
+    return Client().get(f"/v1/{path}").json()
+
+
+@pytest.mark.parametrize("lags", [(6, 0), (0, 6), (0, None)], ids=["consumer", "relay", "unknown relay"])
+def test_removed_texts_are_not_served(set_lag: SetLag, lags: tuple[int, int | None]) -> None:
+    set_lag(*lags)
+    for path in LISTS:
+        body = get(path)
+        assert {item["id"]: item["title"] for item in body["items"]} == {KEPT: "kept", EMPTIED: "-"}
+        assert (body["total"], body["may_be_stale"]) == (2, False)
+        assert "secret" not in str(body)
+    assert get(BY_IDS)["deleted"] == [HIDDEN, DELETED]
+    assert [Client().get(f"/v1/articles/{article_id}").status_code for article_id in IDS] == [200, 410, 410, 200]
+    emptied = get(f"articles/{EMPTIED}")
+    assert (emptied["title"], emptied["version"], emptied["writer_name"], emptied["comment_count"]) == ("-", 2, "민지", 1)
+
+
+def test_current_projection_asks_nobody(set_lag: SetLag, owners: FakeOwners) -> None:
+    set_lag(5, 0)
+    assert {get(path)["may_be_stale"] for path in (*LISTS, f"articles/{KEPT}")} == {False}
+    assert owners.requests == []
+
+
+def test_reading_goes_on_without_the_owner_and_says_so(set_lag: SetLag, owners: FakeOwners) -> None:
+    set_lag(6, 0)
+    owners.is_down = True
+    assert {get(path)["may_be_stale"] for path in (*LISTS, f"articles/{KEPT}")} == {True}
+    assert len(get("articles")["items"]) == len(IDS)
+    owners.is_down = False
+    assert get("articles")["may_be_stale"] is False
+
+
+def test_owner_that_times_out_is_not_asked_by_every_reader(set_lag: SetLag, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_lag(6, 0)
+    request = Mock(side_effect=Unavailable("timed out"))
+    monkeypatch.setattr(_lag._neighbours, "get", request)
+    monkeypatch.setattr(_lag, "TIMEOUT_SECONDS", 0)
+    monkeypatch.setattr(_lag, "_breaker", CircuitBreaker(failures_max=2, open_seconds=3600))
+    assert all(get("articles")["may_be_stale"] for _ in range(5))
+    assert request.call_count == 2
+
+
+def test_confirming_reveals_no_text_of_a_private_board(set_lag: SetLag, owners: FakeOwners, reading: Reading) -> None:
+    reading.set(boards={1: "everybody", 2: "staff"}, posts=dict.fromkeys(IDS, 1))  # The lease has not learned of the move.
+    owners.histories[KEPT].move("2")
+    set_lag(6, 0)
+    assert [item["id"] for item in get("articles")["items"]] == [EMPTIED]
+    assert Client().get(f"/v1/articles/{KEPT}").status_code == 404
