@@ -83,9 +83,11 @@ def test_the_poll_has_names_and_an_outage_leaves_the_rest(join: Join, services: 
     services.now.votes[post["id"], minji.id] = ["Sun"]
     sunday = read(post, minji)["article"]["poll"]["results"][1]
     assert sunday == {"text": "Sun", "count": 1, "is_chosen": True, "voters": [{"id": minji.id, "name": "minji"}]}
+    assert not read(post)["may_be_stale"]
     services.down = {"article", "comment"}
     thread = read(post)
     assert (thread["article"]["title"], thread["article"]["poll"], thread["comments"]) == (post["title"], None, None)
+    assert thread["may_be_stale"]
     services.down.add("read-view")
     assert read(post)["status"] == 503
 

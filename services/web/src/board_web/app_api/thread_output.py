@@ -88,6 +88,7 @@ class ThreadPageOutput(serializers.Serializer[Any]):
     article = ThreadArticleOutput()
     comments = ThreadCommentOutput(many=True, allow_null=True, help_text="Null while the comment service is down.")
     next_cursor = serializers.CharField(allow_null=True, help_text="Null on the last page.")
+    may_be_stale = serializers.BooleanField(help_text="True while the article service is down, so that the post is a copy.")
 
 
 _ARTICLE_FIELDS = tuple(ThreadArticleOutput().fields)
@@ -99,11 +100,13 @@ def as_json(thread: Thread, poll: Json | None) -> Json:
     page = thread.comments
     comments = page["items"] if page is not None else []
     article_html, *comments_html = thread_contents(thread.article, comments)
-    article = _article(thread, article_html, poll)
-    if page is None:
-        return {"article": article, "comments": None, "next_cursor": None}
     items = [_comment(comment, html) for comment, html in zip(comments, comments_html, strict=True)]
-    return {"article": article, "comments": items, "next_cursor": page["next_cursor"]}
+    return {
+        "article": _article(thread, article_html, poll),
+        "comments": items if page is not None else None,
+        "next_cursor": page["next_cursor"] if page is not None else None,
+        "may_be_stale": "event" in thread.article,  # Only read-view's copy has this key.
+    }
 
 
 def _text(text: Mapping[str, Any], html: str, field_names: tuple[str, ...]) -> Json:

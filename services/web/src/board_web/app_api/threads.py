@@ -22,7 +22,7 @@ class ThreadView(ReaderView):
     def get(self, request: Request, article_id: int) -> HttpResponse:
         """A post and a page of its comments, with names, HTML, and the caller's like and blocks.
 
-        It includes every write that has been acknowledged. It neither counts a view nor marks the thread as read.
+        Unless it `may_be_stale`, it has every acknowledged write. It neither counts a view nor marks the thread as read.
         410 for a deleted post, 404 for one on a board that the caller may not read, and 403 for a hidden one, except for its
         author and staff.
         """
