@@ -10,11 +10,10 @@ from django.views.decorators.http import require_http_methods
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.moderation.forms import OptionsField
-from board_web.moderation.views import boards, reading, site
+from board_web.moderation.views import boards, deletion_policy, reading, site
 from board_web.site import mode
 from board_web.site.current import current
 from board_web.site.models import Mode
-from board_web.staff import deletion_policy
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff

@@ -15,10 +15,10 @@ from servicekit.rest.problems import BadInput
 from board_web.accounts import services, set_up
 from board_web.deployment import board_command
 from board_web.mail import subscriptions
+from board_web.moderation.views import deletion_policy
 from board_web.pages.forms import SignUpForm
 from board_web.site import mode
 from board_web.site.current import current
-from board_web.staff import deletion_policy
 from board_web.ui.forms import ZoneField, explain
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import user_of

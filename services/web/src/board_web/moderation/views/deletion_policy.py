@@ -48,14 +48,14 @@ def save(request: HttpRequest, user: User, *, next_url: str) -> HttpResponse:
             form.add_error(None, _("This choice could not be saved. Please save it again in a moment."))
         else:
             return see_other(next_url)
-    return form_page(request, "staff/deletion_policy.html", form)
+    return form_page(request, "moderation/deletion_policy.html", form)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def edit(request: HttpRequest, user: User) -> HttpResponse:
     if request.method != "POST":
-        return form_page(request, "staff/deletion_policy.html", stored_form())
+        return form_page(request, "moderation/deletion_policy.html", stored_form())
     return save(request, user, next_url=reverse("staff:settings", query={"saved": "deletion"}, fragment="deletion"))
 
 
