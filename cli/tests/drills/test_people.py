@@ -22,12 +22,13 @@ class FakeBoard:
     def __init__(self, clock: list[float]) -> None:
         self.writers = {"14": "7", "13": "5", "12": "8", "11": "7"}
         self.errors: dict[str, Iterator[Exception]] = {}  # What the deletions of a post raise, or with the key "list" the lists.
+        self.title = people.TITLE
         self._clock = clock
 
     def pages(self, service: str, path: str, *, board_id: str) -> list[dict[str, str]]:
         assert (service, path, board_id) == ("article", "articles", "9")
         self._fail("list")
-        return [{"id": article_id, "writer_id": writer_id} for article_id, writer_id in self.writers.items()]
+        return [{"id": article_id, "writer_id": writer_id, "title": self.title} for article_id, writer_id in self.writers.items()]
 
     def delete_article(self, article_id: str, writer_id: str) -> None:
         self._clock.append(1.0)
@@ -66,6 +67,11 @@ def test_slow_cleanup_goes_on_to_the_end_and_shows_what_is_left(users: People, b
     shown: list[int] = []
     assert (users.delete_posts(shown.append), users.remaining) == (100, 0)
     assert shown == list(range(95, 0, -5))
+
+
+def test_emptied_posts_are_not_deleted_again(users: People, board: FakeBoard) -> None:
+    board.title = "[deleted]"
+    assert (users.delete_posts(), users.remaining) == (0, 0)
 
 
 def test_failed_requests_are_repeated(users: People, board: FakeBoard) -> None:
