@@ -72,6 +72,7 @@ class ArticlePage(TypedDict):
     total: int
     sort: str
     lag_ms: int
+    may_be_stale: NotRequired[bool]
 
 
 class Likes(TypedDict):
@@ -142,6 +143,7 @@ class ScoreWeights(TypedDict):
 
 class PopularList(TypedDict):
     items: list[PopularArticle]
+    may_be_stale: NotRequired[bool]
     weights: NotRequired[ScoreWeights | None]  # None if the score is not a weighted sum. An older service does not send it.
 
 
