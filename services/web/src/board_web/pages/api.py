@@ -3,6 +3,7 @@
 from http import HTTPStatus
 from typing import Any
 
+from board_rules.reading._lag import may_be_stale_field
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import APIException
@@ -80,6 +81,8 @@ class HomeOutput(serializers.Serializer[Any]):
     pinned = HomeArticleOutput(many=True, help_text="With the first page: the notices. They are in the list too.")
     popular = HomePopularOutput(many=True, allow_null=True, help_text="With the first page: today's. Null during an outage.")
     boards = HomeBoardOutput(many=True, help_text="The boards of the menu.")
+    behind_seconds = serializers.IntegerField(help_text="How far the list lags, so that it may lack new posts. Normally 0.")
+    may_be_stale = may_be_stale_field()
 
 
 class ViewCountOutput(serializers.Serializer[Any]):

@@ -25,7 +25,7 @@ from board_web.accounts.models import User
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
-from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, ScoreWeights
+from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList, ScoreWeights
 from board_web.members.visibility import is_visible
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.new_comments import leave_out
@@ -105,13 +105,15 @@ class HomeLists:
     pinned: list[Article]
     popular: list[PopularArticle] | None  # None while the popular service is down.
     boards: list[Board]
+    behind_seconds: int = 0
+    may_be_stale: bool = False
 
 
 def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> HomeLists:
     """Return what `home` shows, for a client without a session. Raises Unavailable if no service can list the posts."""
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
-    popular_future = part(board.popular) if cursor is None else None
+    popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
     page = _page_outside(drills_id, size, sort, cursor)
     items = _without(blocked, page["items"])
     next_cursor = page["next_cursor"]
@@ -119,15 +121,19 @@ def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> H
         items = items[:size]
         next_cursor = items[-1]["id"]
     pinned = _notices(_without(blocked, page.get("pinned", [])))
-    popular = part_or_none(popular_future) if popular_future is not None else []
-    if popular is not None:
-        popular = _outside(drills_id, _without(blocked, popular))[:HOME_POPULAR]
+    ranking = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
+    popular, may_be_stale = None, page.get("may_be_stale", False)
+    if ranking is not None:
+        popular = _outside(drills_id, _without(blocked, ranking["items"]))[:HOME_POPULAR]
+        may_be_stale |= ranking.get("may_be_stale", False)
 
     _add_names_and_boards([*pinned, *items, *(popular or [])])
     add_views(pinned + items, user)
     for articles in (pinned, items):  # Together they could be more than the comment service counts at once.
         leave_out(blocked, articles, user)
-    return HomeLists(items, next_cursor, page["sort"], pinned, popular, board.boards.for_people())
+    return HomeLists(
+        items, next_cursor, page["sort"], pinned, popular, board.boards.for_people(), _lag_seconds(page), may_be_stale
+    )
 
 
 def _drills_id() -> str | None:
@@ -145,6 +151,8 @@ def _page_outside(drills_id: str | None, size: int, sort: str, cursor: str | Non
         page_size = HOME_NEWEST_MAX if page["sort"] == board.NEWEST else size - len(items)
         page = board.articles(board_id=None, page_size=page_size, sort=page["sort"], cursor=page["next_cursor"])
         items += _outside(drills_id, page["items"])
+        if page.get("may_be_stale"):
+            first_page["may_be_stale"] = True
     return {**first_page, "items": items, "next_cursor": page["next_cursor"]}
 
 
@@ -233,7 +241,8 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         raise Http404
     page = board.articles(board_id=this_board["id"], page_size=ROWS, sort=sort, page=place.counted, cursor=cursor)
     sort = page["sort"]  # While read-view is down, the order is newest first, whatever was requested.
-    if number is not None and number > 1 and not page["items"]:
+    # While read-view lags, a page in the middle is empty if all of its posts were deleted.
+    if number is not None and number > 1 and not page["items"] and page["next_cursor"] is None:
         if not cursor:
             raise Http404
         # Fewer posts follow the cursor than the page numbers suggested, so go back one page.
