@@ -1,0 +1,246 @@
+"""Each of a member's actions has the same effect through the pages and through the REST API.
+
+Two equal scenes go through the table STEPS, one with forms and one with requests. After each step, a guest, two members and
+staff read both scenes, on the pages and through the API, and must see the same. The words in STEPS that begin with "zq" are
+markers, by which a text is found on a page.
+"""
+
+import json
+import re
+import secrets
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field
+from string import Template
+
+import pytest
+from model.browser import Browser, Connections
+from model.checks import eventually, expect
+from model.progress import Progress
+
+PASSWORD, NEW_PASSWORD = "outbox before broker", "inbox after broker"
+# These differ between the scenes, or from one reading to the next.
+IGNORED_FIELDS = re.compile(r"at|since|.*_at|view_count|up_to|next_cursor")
+STOP_WORKER = "stop read-view's worker"
+
+
+@dataclass
+class Step:
+    """`$name` stands for an id or a name of the scene. `fields` go to both the form and the request."""
+
+    who: str
+    page: str | None  # None for what staff do to set the scene, which uses the API in both.
+    request: str
+    fields: dict = field(default_factory=dict)
+    form: dict = field(default_factory=dict)
+    body: dict = field(default_factory=dict)
+    creates: str = ""
+    is_refused: bool = False
+    removes: str = ""  # A marker that `outsider` must not find afterwards.
+    outsider: str = "guest"
+
+
+def post(who, marker, **more):
+    fields = {"title": marker, "content": f"**{marker}text** @$bob"}
+    return Step(who, "/b/$slug/new", "POST articles", fields, {"board": "$slug"}, {"board_id": "$board"}, **more)
+
+
+def comment(who, content, parent=None, **more):
+    fields = {"content": content} | ({"parent_id": parent} if parent else {})
+    return Step(who, "/a/$post/comments", "POST comments", fields, body={"article_id": "$post"}, **more)
+
+
+def switch(who, page, name, path, *, on=True, **more):
+    return Step(who, page, f"{'PUT' if on else 'DELETE'} {path}", form={name: str(int(on))}, **more)
+
+
+def like(who, **more):
+    return switch(who, "/a/$post/like", "liked", "articles/$post/likes/me", **more)
+
+
+def save(who, **more):
+    return switch(who, "/a/$post/save", "saved", "saved/$post", **more)
+
+
+def edit_comment(who, content, version, **more):
+    return Step(who, "/c/$comment/edit", "PATCH comments/$comment", {"content": content, "version": version}, **more)
+
+
+def report(who, kind, subject, **more):
+    fields = {"reason": "other", "note": f"zqreport{kind}$slug"}
+    return Step(who, f"/report/{kind}/{subject}", "POST reports", fields, body={"kind": kind, "subject_id": subject}, **more)
+
+
+STEPS = [
+    switch("bob", "/b/$slug/follow", "following", "follows/boards/$board"),
+    post("ann", "zqfirst", creates="post"),
+    post("ann", "zqsecond", creates="second"),
+    Step("ann", "/a/$post/edit", "PATCH articles/$post", {"title": "zqedited", "content": "zqnew @$bob", "version": 1}),
+    Step("bob", "/a/$post/edit", "PATCH articles/$post", {"title": "zqrefused", "content": "", "version": 2}, is_refused=True),
+    switch("bob", "/a/$post/follow", "following", "follows/articles/$post"),
+    comment("bob", "zqcomment", creates="comment"),
+    Step("ann", "GET /a/$post", "PUT threads/$post/read"),
+    comment("ann", "zqreply @$bob", "$comment"),
+    edit_comment("bob", "zqchanged", 1),
+    edit_comment("bob", "zqrefused", 1, is_refused=True),
+    Step("ann", None, "PATCH articles/$post", {"poll": {"question": "zqpoll", "options": ["yes", "no"]}}),
+    Step("bob", "/a/$post/vote", "PUT articles/$post/votes/me", {"version": 3}, {"choice0": "0"}, {"choices": [0]}),
+    Step("bob", "/a/$post/vote", "DELETE articles/$post/votes/me", form={"withdraw": "1"}),
+    like("bob"),
+    save("bob"),
+    report("ann", "comment", "$comment"),
+    switch("bob", "/a/$post/notifications", "muted", "mutes/$post"),
+    Step("bob", "/settings/name", "PUT accounts/me/name", {"name": "$robert", "password": PASSWORD}),
+    # A block.
+    switch("ann", "/u/$robert/block", "blocked", "blocks/$bob_id"),
+    comment("bob", "zqblocked"),
+    switch("ann", "/u/$robert/block", "blocked", "blocks/$bob_id", on=False),
+    # A private board.
+    Step("staff", None, "PATCH boards/$board", {"reading": "members"}, removes="zqedited"),
+    comment("bob", "zqprivate", removes="zqprivate"),
+    Step("staff", None, "PATCH boards/$board", {"reading": "staff"}, removes="zqedited", outsider="bob"),
+    post("bob", "zqrefused", is_refused=True),
+    comment("bob", "zqrefused", is_refused=True),
+    report("bob", "article", "$post", is_refused=True),
+    save("ann", is_refused=True),
+    save("bob", on=False),
+    Step("staff", None, "PATCH boards/$board", {"reading": "everybody"}),
+    # A locked post.
+    Step("staff", None, "PUT articles/$post/locked"),
+    comment("bob", "zqrefused", is_refused=True),
+    edit_comment("bob", "zqrefused", 2, is_refused=True),
+    like("bob", on=False),
+    Step("bob", "/c/$comment/delete", "DELETE comments/$comment", removes="zqchanged"),
+    # A stopped worker.
+    STOP_WORKER,
+    Step("ann", "/a/$second/delete", "DELETE articles/$second", removes="zqsecond"),
+    Step("ann", "/a/$post/delete", "DELETE articles/$post", removes="zqedited"),
+]
+
+
+class Scene:
+    """A board of its own with two members, who use either the pages or the API."""
+
+    def __init__(self, connections, staff, *, uses_pages):
+        self.uses_pages = uses_pages
+        self.values = {name: f"{name}{secrets.token_hex(4)}" for name in ("slug", "ann", "bob", "robert")}
+        self.people = {"guest": Browser(connections), "staff": staff}
+        for name in ("ann", "bob"):
+            self.values[f"{name}_id"], self.people[name] = join(connections, self.values[name])
+        fields = {"slug": self.values["slug"], "name_ko": "시험", "name_en": "Test"}
+        self.values["board"] = staff.call("web", "POST", "boards", fields).json()["id"]
+
+    def fill(self, value):
+        return json.loads(Template(json.dumps(value)).substitute(self.values))
+
+    def take(self, step):
+        person = self.people[step.who]
+        if not self.uses_pages or step.page is None:
+            method, path = self.fill(step.request).split()
+            response = person.call("web", method, path, self.fill(step.fields | step.body))
+        elif step.page.startswith("GET "):
+            response = person.request("web", *self.fill(step.page).split())
+        else:
+            response = person.submit(self.fill(step.page), **self.fill(step.fields | step.form))
+        assert response.is_refusal == step.is_refused, f"{step}: {response}"
+        if step.creates:
+            self.values[step.creates] = re.findall(r"\d{10,}", response.location or response.json()["id"])[-1]
+
+    def seen(self):
+        """Return what each person sees at each path, with the scene's ids and names replaced by their placeholders."""
+        public = ["/v1/home?page_size=10", "/b/$slug", *(["/v1/threads/$post", "/a/$post"] if "post" in self.values else [])]
+        own = ["/v1/notifications", "/v1/blocks", "/v1/saved", "/v1/follows", "/v1/mutes", "/saved"]
+        paths = {"guest": [*public, "/b/$slug.atom"], "ann": public + own, "bob": public + own, "staff": [*public[2:], "/mod"]}
+        return {(who, path): self._read(who, path) for who in paths for path in paths[who]}
+
+    def _read(self, who, path):
+        response = self.people[who].read("web", self.fill(path))
+        if response.status != 200:
+            return response.status
+        text = response.text
+        for name, value in self.values.items():
+            text = text.replace(f'"{value}"', f'"${name}"') if value.isdigit() else text.replace(value, f"${name}")
+        if path == "/mod":
+            return set(re.findall(r"zqreport\w+\$slug", text))
+        if not path.startswith("/v1/"):
+            main = re.search(r"(?s)<(main|feed)\b.*</\1>", text)[0]
+            return set(re.findall(r'\bzq[a-z]+\b|class="mention" href="[^"]+"', main))
+        body = json.loads(re.sub(r'"\d{10,}"', '"an id"', text), object_hook=without_ignored_fields)
+        return [item for item in body["items"] if item["board_id"] == "$board"] if path.startswith("/v1/home") else body
+
+
+def without_ignored_fields(fields):
+    return {name: value for name, value in fields.items() if not IGNORED_FIELDS.fullmatch(name)}
+
+
+def join(connections, name):
+    person = Browser(connections)
+    account = person.call("web", "POST", "accounts", {"name": name, "password": PASSWORD}).json()
+    person.token = account["token"]
+    assert not person.submit("/login", name=name, password=PASSWORD).is_refusal
+    return account["id"], person
+
+
+@pytest.fixture(scope="module")
+def scenes(own_board):
+    with closing(Connections(own_board.urls)) as connections:
+        name = f"staff{secrets.token_hex(4)}"
+        _, staff = join(connections, name)
+        staff.token = own_board.must("token", name, "--staff", "--existing").strip()
+        assert staff.call("web", "PUT", "deletion-policy", {"keeps_comments": True}).status == 200
+        yield Scene(connections, staff, uses_pages=True), Scene(connections, staff, uses_pages=False)
+        assert staff.call("web", "PUT", "deletion-policy", {"keeps_comments": False}).status == 200
+
+
+def compare(scenes, step, before):
+    """Wait until both scenes show the step's effect, and return what is seen then."""
+    seen = {}
+
+    def check():
+        with_pages, with_api = (scene.seen() for scene in scenes)
+        differences = {key: (value, with_api[key]) for key, value in with_pages.items() if value != with_api[key]}
+        expect(not differences, f"after {step}, the pages' scene and the API's differ: {differences}")
+        expect("zqrefused" not in str(with_api), f"{step} was refused, but its text is shown")
+        expect(step.is_refused or with_api != before, f"{step} changed nothing")
+        leaks = [path for (who, path), value in with_api.items() if who == step.outsider and step.removes in str(value)]
+        expect(not step.removes or not leaks, f"after {step}, the text is still at {leaks}")
+        seen.update(with_api)
+
+    eventually(check)
+    return seen
+
+
+@pytest.mark.timeout(600)
+def test_everybody_sees_the_same_after_a_form_and_after_a_request(own_board, scenes):
+    progress = Progress(own_board)
+    seen = scenes[0].seen()
+    is_worker_running = True
+    with ExitStack() as stack:
+        for step in STEPS:
+            if step == STOP_WORKER:
+                own_board.must("stop", "read-view-worker")
+                stack.callback(own_board.must, "restart", "read-view-worker")
+                is_worker_running = False
+                continue
+            for scene in scenes:
+                scene.take(step)
+            if is_worker_running:
+                progress.wait_for_events()
+            seen = compare(scenes, step, seen)
+
+    # The author's deletion has kept the comments, and the mention of Bob has followed his change of name.
+    thread = seen["guest", "/v1/threads/$post"]
+    assert thread["article"]["is_emptied"]
+    assert [comment["writer_name"] for comment in thread["comments"]] == [None, "$ann", "$robert", "$robert"]
+    assert '<a class="mention" href="/u/$robert">@$bob</a>' in thread["comments"][1]["content_html"]
+
+
+def test_a_new_password_ends_the_old_one_and_the_refresh_tokens_either_way(scenes):
+    change = Step("dan", "/settings/password", "PUT accounts/me/password", {"password": PASSWORD, "new_password": NEW_PASSWORD})
+    for scene in scenes:
+        guest, name = scene.people["guest"], f"dan{secrets.token_hex(4)}"
+        _, scene.people["dan"] = join(guest.connections, name)
+        tokens = guest.call("web", "POST", "tokens", {"name": name, "password": PASSWORD, "stay_logged_in": True}).json()
+        scene.take(change)
+        assert guest.call("web", "POST", "tokens/refresh", {"refresh_token": tokens["refresh_token"]}).status == 401
+        assert guest.call("web", "POST", "tokens", {"name": name, "password": PASSWORD}).status == 401
+        assert guest.call("web", "POST", "tokens", {"name": name, "password": NEW_PASSWORD}).status == 201
