@@ -21,6 +21,7 @@ PASSWORD, NEW_PASSWORD = "outbox before broker", "inbox after broker"
 # These differ between the scenes, or from one reading to the next.
 IGNORED_FIELDS = re.compile(r"at|since|.*_at|view_count|up_to|next_cursor")
 STOP_WORKER = "stop read-view's worker"
+POLL = {"question": "zqpoll", "options": ["yes", "no"], "names_shown": True}
 
 
 @dataclass
@@ -28,7 +29,7 @@ class Step:
     """`$name` stands for an id or a name of the scene. `fields` go to both the form and the request."""
 
     who: str
-    page: str | None  # None for what staff do to set the scene, which uses the API in both.
+    page: str | None  # None for a step that only sets the scene, and uses the API in both.
     request: str
     fields: dict = field(default_factory=dict)
     form: dict = field(default_factory=dict)
@@ -82,7 +83,7 @@ STEPS = [
     comment("ann", "zqreply @$bob", "$comment"),
     edit_comment("bob", "zqchanged", 1),
     edit_comment("bob", "zqrefused", 1, is_refused=True),
-    Step("ann", None, "PATCH articles/$post", {"poll": {"question": "zqpoll", "options": ["yes", "no"]}}),
+    Step("ann", None, "PATCH articles/$post", {"poll": POLL}),
     Step("bob", "/a/$post/vote", "PUT articles/$post/votes/me", {"version": 3}, {"choice0": "0"}, {"choices": [0]}),
     Step("bob", "/a/$post/vote", "DELETE articles/$post/votes/me", form={"withdraw": "1"}),
     like("bob"),
@@ -164,7 +165,7 @@ class Scene:
         if not path.startswith("/v1/"):
             main = re.search(r"(?s)<(main|feed)\b.*</\1>", text)[0]
             return set(re.findall(r'\bzq[a-z]+\b|class="mention" href="[^"]+"', main))
-        body = json.loads(re.sub(r'"\d{10,}"', '"an id"', text), object_hook=without_ignored_fields)
+        body = json.loads(re.sub(r'"([\w.]+:)?\d+"', '"an id"', text), object_hook=without_ignored_fields)
         return [item for item in body["items"] if item["board_id"] == "$board"] if path.startswith("/v1/home") else body
 
 

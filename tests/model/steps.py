@@ -489,7 +489,9 @@ class Steps:
     def save(self, pick: Random) -> None:
         post = self._post(pick)
         person = choose(pick, [person for person in self._active() if self.club.is_listed_for(person, post)])
-        self.run.attempt(person, (f"/a/{post.id}/save", {"saved": str(int(post not in person.saved))}))
+        saves = post not in person.saved
+        call = "web", "PUT" if saves else "DELETE", f"saved/{post.id}", None
+        self.run.attempt(person, (f"/a/{post.id}/save", {"saved": str(int(saves))}), call, pick=pick)
         person.saved ^= {post}
 
     @step(weight=5)
@@ -532,7 +534,8 @@ class Steps:
         person = choose(pick, self._active())
         blocked = [other for other in self.club.members if other in person.blocked]
         other = choose(pick, blocked or [other for other in self.club.members if other is not person])
-        self.run.attempt(person, (f"/u/{other.name}/block", {"blocked": str(int(not blocked))}))
+        call = "web", "DELETE" if blocked else "PUT", f"blocks/{other.id}", None
+        self.run.attempt(person, (f"/u/{other.name}/block", {"blocked": str(int(not blocked))}), call, pick=pick)
         person.blocked ^= {other}
         if blocked:
             self.run.notifications.mark_read(person, lambda found: found.actor is other, is_sure=False)
@@ -650,7 +653,9 @@ class Steps:
         if person is text.writer or has_reported or person.reports_sent >= REPORTS_PER_MEMBER:
             raise NothingToDo
         note, kind = self.run.marker("note"), "article" if isinstance(text, Post) else "comment"
-        if self.run.attempt(person, (f"/report/{kind}/{text.id}", {"reason": "other", "note": note}), is_allowed=is_allowed):
+        fields = {"reason": "other", "note": note}
+        call = "web", "POST", "reports", fields | {"kind": kind, "subject_id": text.id}
+        if self.run.attempt(person, (f"/report/{kind}/{text.id}", fields), call, is_allowed=is_allowed, pick=pick):
             person.reports_sent += 1
             reports.append(Report(person, text, note, text.content))
             self.club.kept_for_staff |= text.markers

@@ -81,7 +81,7 @@ def use_the_board(shell: Shell, steps: list[str]) -> None:
     event = json.loads(shell.run(newest))["items"][0]["event"]
     assert event["topic"] == "article-topic"
     # The list is empty if the day has only just begun.
-    assert set(json.loads(shell.run(popular))) == {"date", "items", "weights"}
+    assert set(json.loads(shell.run(popular))) == {"date", "items", "weights", "may_be_stale"}
     wait_until(lambda: _groups_have_read(shell.run(groups), event), "the groups' offsets", SHOWN_TIMEOUT_SECONDS)
 
     with ThreadPoolExecutor() as other_terminal:
