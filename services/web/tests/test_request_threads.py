@@ -44,7 +44,7 @@ def request(
 
     def application(environ: dict[str, Any], start_response: Any) -> Answer:
         seen.update(environ, body=environ["wsgi.input"].read())
-        start_response("201 Created", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
+        start_response("201 Created", [("Set-Cookie", "a=1"), ("Set-Cookie", " b=2")])
         return answer
 
     async def receive() -> dict[str, Any]:

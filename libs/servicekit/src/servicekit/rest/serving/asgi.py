@@ -21,7 +21,8 @@ def response_start(status: int, headers: list[tuple[str, str]], body_bytes: int 
 
     A 204 must not have a length (RFC 9110, 8.6), and in a 304 uvicorn would take it for that of a body that is still to come.
     """
-    encoded = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
+    # Django puts a space before each cookie, for which h11 would refuse the response.
+    encoded = [(name.lower().encode("latin-1"), value.strip(" \t").encode("latin-1")) for name, value in headers]
     if status in WITHOUT_BODY:
         encoded = [(name, value) for name, value in encoded if name != b"content-length"]
     elif body_bytes is not None and b"content-length" not in dict(encoded):
