@@ -126,7 +126,7 @@ def public_key() -> Ed25519PublicKey:
 class _RevocationsUnknown(AuthenticationFailed):
     """The token is not accepted now, but its owner should keep it."""
 
-    status_code = 503  # type: ignore[assignment]
+    status_code = 503
     default_code = "unavailable"
     default_detail = "Valkey has not yet said which tokens are revoked; try again later, or with a new token"
     wait = revocations.INTERVAL_SECONDS  # It becomes the header Retry-After.

@@ -59,7 +59,7 @@ class Layers:
         )
         # Only trusted proxies may set X-Forwarded-For, or a client could forge addresses to evade the log-in limits.
         if settings.PROXIES:
-            self.application = ProxyHeadersMiddleware(self.application, settings.PROXIES)  # type: ignore[arg-type, assignment]
+            self.application = ProxyHeadersMiddleware(self.application, settings.PROXIES)  # type: ignore[assignment]
 
 
 def clean_up() -> None:

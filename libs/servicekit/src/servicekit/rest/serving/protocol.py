@@ -92,7 +92,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
-        if self.cycle and self.cycle.response_complete:  # Otherwise a timer runs already, or starts with the response's end.
+        if self._running and self.cycle.response_complete:  # Otherwise a timer runs already, or starts with the response's end.
             self._start_head_timer()
 
     def on_headers_complete(self) -> None:
@@ -162,8 +162,8 @@ class BoundedHeadProtocol(HttpToolsProtocol):
     def _refuse_in_turn(self, status: int, text: str) -> None:
         """Send an error and close, unless an earlier request still needs its response, whose end leads here again."""
         self.flow.pause_reading()
-        is_in_body = self.cycle and self.cycle.more_body
-        if self.pipeline or (self.cycle and not is_in_body and not self.cycle.response_complete):
+        is_in_body = self._running and self.cycle.more_body
+        if self.pipeline or (self._running and not is_in_body and not self.cycle.response_complete):
             return
         self.logger.warning(text)
         if is_in_body:
