@@ -11,6 +11,7 @@ from typing import Any
 from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.core.exceptions import PermissionDenied
+from drf_spectacular.drainage import set_override
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import serializers
@@ -47,6 +48,18 @@ class MomentField(serializers.Field[datetime, Any, str, Any]):
             self.fail("invalid")
 
 
+class _SearchCursorField(CursorField):
+    """The first three numbers of a `ranking.Cursor`, or all six."""
+
+    def __init__(self) -> None:
+        first_numbers = f"[012]-(0|{ID})-[0-9]{{1,2}}"
+        short_form = f"{first_numbers}({BY_STEMS})?"
+        long_form = f"{first_numbers}(-(0|{ID})){{3}}({BY_STEMS})?"
+        super().__init__(f"{short_form}|{long_form}")
+        # With separate alternatives, a comparison of two releases' OpenAPI documents can tell that the short form stays valid.
+        set_override(self, "field", {"type": "string", "pattern": f"^({short_form})?$|^{long_form}$"})
+
+
 class SearchQuery(PageQuery):
     q = StringField(
         allow_blank=True,
@@ -59,8 +72,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    # The numbers of a `ranking.Cursor`, of which the last three are optional.
-    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}((-(0|{ID})){{3}})?({BY_STEMS})?")
+    cursor = _SearchCursorField()
 
 
 class MarkedOutput(serializers.Serializer[Any]):
