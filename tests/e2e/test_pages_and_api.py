@@ -184,7 +184,7 @@ def join(connections, name):
 @pytest.fixture(scope="module")
 def scenes(own_board):
     with closing(Connections(own_board.urls)) as connections:
-        name = f"staff{secrets.token_hex(4)}"
+        name = f"olga{secrets.token_hex(4)}"
         _, staff = join(connections, name)
         staff.token = own_board.must("token", name, "--staff", "--existing").strip()
         assert staff.call("web", "PUT", "deletion-policy", {"keeps_comments": True}).status == 200
