@@ -38,7 +38,8 @@ def poll_without_consuming(consumer: Consumer) -> bool:
         message = consumer.poll(0)
     except ConsumeError as error:  # A DeserializingConsumer raises error events, and records that it cannot decode.
         message = error.kafka_message
-    except KafkaError as error:  # On Python 3.11, the library unwraps a KafkaException that a callback has not caught.
+    except KafkaError as error:  # type: ignore[misc]
+        # On Python 3.11, the library unwraps a KafkaException that a callback has not caught.
         failure = KafkaException(error)
     if failure is not None:
         raise failure  # In the `except` block, its context would be the KafkaError, which no traceback can show.
