@@ -15,10 +15,10 @@ from board_web.live import change_stream, event_history
 from board_web.live.event_history import history
 from board_web.live.feed import Feed
 from board_web.request_threads import RequestThreads
-from django.core.wsgi import get_wsgi_application
+from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections
 from django.test import Client
-from servicekit.rest import identity, revocations
+from servicekit.rest import identity, revocations, startup
 
 pytestmark = [pytest.mark.usefixtures("database", "site"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 
@@ -42,6 +42,7 @@ def site(monkeypatch: pytest.MonkeyPatch) -> Site:
     monkeypatch.setattr(revocations, "known", revocations.Revocations())
     monkeypatch.setattr(change_stream, "_PAUSE_SECONDS", 0)
     monkeypatch.setattr(change_stream, "_CHECK_SECONDS", 0.01)
+    monkeypatch.setattr(startup, "start", lambda: None)  # A server's background threads would outlive the test.
     return site
 
 
@@ -99,7 +100,7 @@ def test_a_client_that_cannot_catch_up_is_told_to_reload(site: Site, monkeypatch
 
 def run_django(environ: dict[str, Any], start_response: Any) -> Any:
     try:
-        return get_wsgi_application()(environ, start_response)
+        return WSGIHandler()(environ, start_response)
     finally:
         connections.close_all()
 

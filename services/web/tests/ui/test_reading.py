@@ -36,7 +36,7 @@ Join = Callable[..., Visitor]
 OPEN = {
     *("livez", "readyz", "robots.txt", "rules", "settings", "preferences", "logo/<slug:logo_hash>"),
     *("manifest.webmanifest", "icon-<int:side>.png"),
-    *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
+    *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens", "v1/tokens/refresh", "v1/tokens/revoke"),
     *("login", "logout", "signup", "setup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
     *("api/openapi.json", "api/swagger-ui/<str:name>"),
     *("mail/confirm", "mail/unsubscribe"),
