@@ -17,3 +17,4 @@ JOBS = {"sample_service.tasks.note": 1}
 BOARD_ZONE = "UTC"
 # `board_rules.reading` is type-checked with these settings, and needs this one.
 ARTICLE_URL = ""
+COMMENT_URL = ""
