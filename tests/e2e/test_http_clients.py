@@ -257,3 +257,8 @@ def test_a_half_closed_post_is_answered_and_a_trailer_is_no_credential(
             connection.sendall(f"{head}{header}\r\n{len(body):x}\r\n{body}\r\n0\r\n{trailer}\r\n".encode())
             connection.shutdown(socket.SHUT_WR)
             assert connection.makefile("rb").read().startswith(b"HTTP/1.1 %d " % status)
+
+
+def test_the_request_for_a_stream_has_no_body(own_board: EmbeddedBoard) -> None:
+    with requests.get(f"{own_board.urls['web']}/live", data="x", stream=True, timeout=ANSWER_TIMEOUT_SECONDS) as response:
+        assert response.status_code == 400

@@ -125,7 +125,7 @@ OUTBOX_NEEDS_PARTITION_HISTORY = True
 _FETCH_WAIT_MS = 4000 if environment.text("BOARD_COMPOSE_BROKER_IMAGE", "none") == "board/broker" else 500
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", _FETCH_WAIT_MS, smallest=1, largest=30_000)
 KAFKA_COMMIT_INTERVAL_MS = environment.whole_number("BOARD_COMMIT_INTERVAL_MS", 2000, smallest=1, largest=10_000)
-VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
+VALKEY_URL = environment.valkey_url("VALKEY_URL", environment.DEFAULT_VALKEY_URL, "VALKEY_PASSWORD_FILE")
 
 # The dotted name of a function that returns a `DocumentProjection`, to use in place of the `projection` of an AppConfig.
 PROJECTION: str | None = None

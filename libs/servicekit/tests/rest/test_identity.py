@@ -200,13 +200,13 @@ def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
 
 
 @pytest.mark.parametrize("stored", [RedisError("away"), None], ids=["Valkey is down", "Valkey has no list"])
-def test_a_process_that_has_never_read_the_revocations_accepts_only_new_tokens(
+def test_a_process_that_has_never_read_the_revocations_accepts_only_webs_own_tokens(
     stored: RedisError | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     valkey, now = Mock(get=Mock(side_effect=[stored, b"{}", stored])), int(time.time())
     monkeypatch.setattr(revocations, "_client", lambda url: valkey)
     monkeypatch.setattr(revocations, "threading", Mock())
-    monkeypatch.setattr(revocations, "time", clock := Mock(time=lambda: now))
+    monkeypatch.setenv("VALKEY_URL", "redis://127.0.0.1:1/0")
     monkeypatch.setattr(revocations, "known", revocations.Revocations())
 
     def ask(age: int, lifetime: int = 3600) -> HttpResponse:
@@ -215,10 +215,18 @@ def test_a_process_that_has_never_read_the_revocations_accepts_only_new_tokens(
     revocations.follow()
     refusal = ask(age=1)
     assert (refusal.status_code, refusal["Retry-After"], refusal.json()["code"]) == (503, "3", "unavailable")
-    assert ask(age=0).status_code == 200
     assert ask(age=9, lifetime=60).status_code == 200  # Web signs such tokens for its pages.
-    clock.time = lambda: now + 121
     assert ask(age=0).status_code == 503
     for _ in range(2):  # The list comes, and then stays in force through the next outage.
         revocations.known.refresh()
         assert ask(age=1000).status_code == 200
+
+
+def test_a_service_that_runs_alone_waits_for_no_revocations(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+    monkeypatch.delenv("VALKEY_URL", raising=False)
+    settings.VALKEY_URL = revocations.DEFAULT_VALKEY_URL
+    monkeypatch.setattr(revocations, "_client", Mock(side_effect=RedisError("away")))
+    monkeypatch.setattr(revocations, "threading", Mock())
+    alone = revocations.Revocations()
+    alone.follow()
+    assert alone.can_judge(3600)

@@ -128,7 +128,7 @@ class _RevocationsUnknown(AuthenticationFailed):
 
     status_code = 503
     default_code = "unavailable"
-    default_detail = "Valkey has not yet said which tokens are revoked; try again later, or with a new token"
+    default_detail = "Valkey has not yet said which tokens are revoked; try again when Valkey and web's worker run"
     wait = revocations.INTERVAL_SECONDS  # It becomes the header Retry-After.
 
 
@@ -142,7 +142,7 @@ class TokenAuthentication(BaseAuthentication):
         if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
             raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
         caller, expires = _read_unexpired(token.strip())
-        if not revocations.known.can_judge(caller.issued_at, expires):
+        if not revocations.known.can_judge(expires - caller.issued_at):
             raise _RevocationsUnknown
         if revocations.known.is_revoked(caller.id, caller.generation, caller.issued_at):
             raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")

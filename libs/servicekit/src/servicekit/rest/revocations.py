@@ -8,6 +8,7 @@ A process that has never read the list cannot judge a token (`can_judge`).
 
 import json
 import logging
+import os
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -16,6 +17,7 @@ from functools import cache
 
 from redis import Redis, RedisError
 
+from servicekit.runtime.environment import DEFAULT_VALKEY_URL
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 
@@ -27,7 +29,7 @@ INTERVAL_SECONDS = 3.0
 REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 REMEMBERED_SECONDS = 7 * 86_400  # the longest lifetime of a token, and so how long a dropped revocation matters
-_NEW_TOKEN_SECONDS = 120  # Web has read the account so recently for such a token that it may pass without the list.
+_WEB_TOKEN_SECONDS = 60  # The lifetime of the tokens that web signs for its own requests, and gives to no client.
 # At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
 # The list takes about 25 bytes for each account that had a revocation within the last week.
 _ANNOUNCE = """#!lua flags=allow-oom
@@ -39,6 +41,11 @@ redis.call('PUBLISH', KEYS[1], '')
 @cache
 def _client(url: str | None) -> Redis:
     return client_for(url or "", TIMEOUT_SECONDS)
+
+
+def _runs_alone() -> bool:
+    """Return whether nobody has named a Valkey for this service, so that it is part of no board and can expect no list."""
+    return "VALKEY_URL" not in os.environ and valkey_url() in (None, "", DEFAULT_VALKEY_URL)
 
 
 def announce(generations: Mapping[int, int]) -> None:
@@ -60,23 +67,19 @@ class Revocations:
         self._is_failing = False
         # Whether the last attempt found no list, in which case this process may have missed a revocation.
         self.is_in_doubt = False
-        self._waiting_since: int | None = None  # The Unix time at which `follow` began, until the first list has come.
+        self._awaits_first_list = False
 
-    def can_judge(self, issued_at: int, expires_at: int) -> bool:
-        """Return whether `is_revoked` may be trusted for a token with these Unix times.
+    def can_judge(self, lifetime_seconds: int) -> bool:
+        """Return whether `is_revoked` may be trusted for a token with this lifetime.
 
-        Before the first list, that holds only for a new token that was issued during the wait, and for the short-lived ones
-        with which web calls the services. So members can still use the pages and log in while Valkey is down.
+        Before the first list, that holds only for the short-lived tokens with which web calls the services. Web checks their
+        account in its database for each request, so members can still use the pages while Valkey is down.
         """
-        waiting_since = self._waiting_since
-        if waiting_since is None:
-            return True
-        is_short_lived = expires_at - issued_at <= _NEW_TOKEN_SECONDS
-        return is_short_lived or issued_at >= max(waiting_since, time.time() - _NEW_TOKEN_SECONDS)
+        return not self._awaits_first_list or lifetime_seconds <= _WEB_TOKEN_SECONDS
 
     def fall_back_on(self, read_list: Callable[[], dict[int, int]]) -> None:
         """Take the first list from another source if Valkey has not given one."""
-        if self._waiting_since is not None:
+        if self._awaits_first_list:
             self._replace(read_list())
 
     def is_revoked(self, user_id: int, generation: int, issued_at: float = 0.0) -> bool:
@@ -109,12 +112,11 @@ class Revocations:
                 former_lowest, _ = dropped.get(user_id, (0, 0.0))
                 dropped[user_id] = max(lowest, former_lowest), now
         self._dropped, self._generations = dropped, generations
-        self._waiting_since = None
+        self._awaits_first_list = False
 
     def follow(self) -> None:
         """Read the list now, before the first request, and after each change until the process ends."""
-        if valkey_url():  # In a project without Valkey, nothing can revoke a token.
-            self._waiting_since = int(time.time())
+        self._awaits_first_list = not _runs_alone()
         self.refresh()
         threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
 

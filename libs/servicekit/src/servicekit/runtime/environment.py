@@ -22,6 +22,7 @@ _SCHEME = re.compile(r"[a-z][a-z0-9+.-]*://", re.IGNORECASE)
 _HOST_AND_PORT = re.compile(r"[a-z0-9.-]+:[0-9]{1,5}", re.IGNORECASE)
 # Matches `user:password` in a URL whose `@host` was forgotten: what follows the first colon is not a port.
 _NO_PORT = re.compile(r"^([^:/\[]*:)(?!\d*(?:/|$)).*", re.DOTALL)
+DEFAULT_VALKEY_URL = "redis://127.0.0.1:6379/0"
 
 
 def without_password(value: str) -> str:

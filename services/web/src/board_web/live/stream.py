@@ -11,7 +11,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from http import HTTPStatus
 from urllib.parse import parse_qs
 
-from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, environ_of, refuse
+from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, declared_bytes, environ_of, refuse
 
 from board_web.live import change_stream
 from board_web.live.badges import NotKnown, member_of
@@ -44,6 +44,9 @@ class Streams:
             return
         if scope["path"] not in (UPDATES_PATH, PAGE_PATH) or scope["method"] != "GET":
             await self._application(scope, receive, send)
+            return
+        if declared_bytes(scope) or b"transfer-encoding" in dict(scope["headers"]):  # No timer would limit its arrival.
+            await refuse(send, HTTPStatus.BAD_REQUEST, "the request for a stream must have no body")
             return
         query = parse_qs(scope["query_string"].decode("latin-1"))
         try:
