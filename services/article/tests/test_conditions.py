@@ -93,3 +93,20 @@ def test_retry_of_an_edit_does_not_bring_back_a_replaced_or_erased_text() -> Non
     client_of(AUTHOR).delete(f"{path}/text")
     assert edit(path, "Spam", key).json()["content"] == ""
     assert edit(path, "June", key).json()["errors"][0]["code"] == "reused"
+
+
+@on_sqlite
+def test_only_an_edit_that_knows_of_the_deletion_refills_an_emptied_article() -> None:
+    path, _ = write()
+    client_of(AUTHOR).delete(f"{path}/text")
+    for headers in ({}, {"If-Match": "*"}):
+        assert edit(path, "April", headers).json()["errors"][0]["code"] == "deleted"
+    assert edit(path, "May", version=2).json()["content"] == "May"
+
+
+@on_sqlite
+def test_retry_of_a_saved_edit_succeeds_after_a_lock() -> None:
+    path, _ = write()
+    edit(path, "May", {"Idempotency-Key": "one"})
+    Article.objects.update(locked=True)
+    assert [edit(path, "May", {"Idempotency-Key": key}).status_code for key in ("one", "two", "two")] == [200, 403, 403]

@@ -278,3 +278,11 @@ def test_last_activity_follows_hiding_restoring_and_deleting() -> None:
     assert last_comment_at() == old_time
     client(STAFF).delete(f"/v1/comments/{old_id}")
     assert last_comment_at() is None
+
+
+@on_sqlite
+def test_retry_of_a_saved_edit_succeeds_after_a_lock(others: BoardServices) -> None:
+    patch = partial(client(WRITER).patch, f"/v1/comments/{write().json()['id']}", {"content": "new"}, JSON)
+    patch(headers={"Idempotency-Key": "one"})
+    others.now.articles["5"]["locked"] = True
+    assert [patch(headers={"Idempotency-Key": key}).status_code for key in ("one", "two")] == [200, 403]

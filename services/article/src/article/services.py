@@ -145,13 +145,14 @@ def article_update(
     with unit_of_work():
         article = article_for_update(article_id)
         _require_editable(article, by)
-        is_first_request = claim_edit(request_key, caller_id=by.id, object_id=article_id, given=tuple(changes.items()))
-        # This comes before the checks of the version, which a retry would fail because its first request has raised it.
-        if not is_first_request or _has_values(article, changes):
+        # A retry must fail neither for a later lock, nor because its first request has raised the version.
+        if not claim_edit(request_key, caller_id=by.id, object_id=article_id, given=tuple(changes.items())):
             return article
-        etags.require_match(if_match, article)
-        if version is not None and article.version != version:
-            raise VersionChanged(article)
+        if article.locked and not by.is_staff:
+            raise ArticleLocked(f"article {article.id} was locked by staff")
+        if _has_values(article, changes):
+            return article
+        _require_current(article, version, if_match)
         if poll is not ...:
             polls.require_allowed(article.poll, poll, has_votes=article.count_voters() > 0)
         is_correction = article.writer_id != by.id
@@ -174,8 +175,15 @@ def _require_editable(article: Article, by: Caller) -> None:
         raise PermissionDenied("only its author and staff may change an article")
     if article.writer_id != by.id and _has_values(article, _empty_values()):
         raise PermissionDenied("staff may not change an article that its author has emptied")
-    if article.locked and not by.is_staff:
-        raise ArticleLocked(f"article {article.id} was locked by staff")
+
+
+def _require_current(article: Article, version: int | None, if_match: str | None) -> None:
+    """Check an edit's conditions. An emptied article needs one, or the retry of an earlier edit would republish its text."""
+    etags.require_match(if_match, article)
+    if version is not None and article.version != version:
+        raise VersionChanged(article)
+    if version is None and if_match in (None, "*") and _has_values(article, _empty_values()):
+        raise FieldConflict("version", f"its text was deleted; to write a new one, send version {article.version}", "deleted")
 
 
 def _has_values(article: Article, values: dict[str, Any]) -> bool:

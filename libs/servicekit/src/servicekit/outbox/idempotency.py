@@ -81,12 +81,25 @@ def claim_edit(key: str | None, *, caller_id: int, object_id: int, given: tuple[
     """
     if key is None:
         return True
-    # A client's key has no space, so this cannot collide with the key of the POST that created the object.
-    edit_key = f"edit {_digest((object_id, key))}"
     values = {"digest": _digest(given), "created_id": object_id}
-    stored_row, is_new = IdempotencyKey.objects.get_or_create(caller_id=caller_id, key=edit_key, defaults=values)
+    stored_row, is_new = IdempotencyKey.objects.get_or_create(caller_id=caller_id, key=_edit_key(object_id, key), defaults=values)
     _require_same_data(stored_row, given)
     return is_new
+
+
+def is_edit_saved(key: str | None, *, caller_id: int, object_id: int, given: tuple[Any, ...]) -> bool:
+    """Return whether an earlier request with this key has made the edit. Raises like `claim_edit`, but reserves nothing."""
+    if key is None:
+        return False
+    stored_row = IdempotencyKey.objects.filter(caller_id=caller_id, key=_edit_key(object_id, key)).first()
+    if stored_row is not None:
+        _require_same_data(stored_row, given)
+    return stored_row is not None
+
+
+def _edit_key(object_id: int, key: str) -> str:
+    # A client's key has no space, so this cannot collide with the key of the POST that created the object.
+    return f"edit {_digest((object_id, key))}"
 
 
 def _object_of(stored_row: IdempotencyKey, given: tuple[Any, ...], find: Callable[[int], T | None]) -> T:

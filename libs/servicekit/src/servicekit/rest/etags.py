@@ -95,7 +95,7 @@ def require_match(if_match: str | None, current: Versioned) -> None:
     if not any(match["version"] == version_hash for match in matches if match is not None):
         raise PreconditionFailed(
             f"If-Match has no ETag of the current version ({current.version}) of {current.id}; "
-            "read it again, and send that response's ETag with its quotes and without W/"
+            "GET the post or comment itself, not a thread or list, and send that response's ETag with its quotes and without W/"
         )
 
 

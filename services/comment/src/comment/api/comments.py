@@ -248,13 +248,16 @@ class CommentView(APIView):
         whatever its `version` and `If-Match`.
         """
         fields = CommentUpdateInput.read(request)
-        _accessible_comment(request, comment_id, to_write=True)
+        caller, request_key = caller_of(request), idempotency.key_of(request)
+        # The retry of a saved edit only reads the comment, so a later lock does not refuse it.
+        is_retry = idempotency.is_edit_saved(request_key, caller_id=caller.id, object_id=comment_id, given=(fields["content"],))
+        _accessible_comment(request, comment_id, to_write=not is_retry)
         try:
             comment = services.comment_update(
                 comment_id=comment_id,
-                by=caller_of(request),
+                by=caller,
                 if_match=etags.if_match_of(request),
-                request_key=idempotency.key_of(request),
+                request_key=request_key,
                 **fields,
             )
         except services.VersionChanged as changed:
