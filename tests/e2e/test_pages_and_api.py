@@ -151,9 +151,9 @@ class Scene:
         public = ["/v1/home?page_size=10", "/b/$slug", *(["/v1/threads/$post", "/a/$post"] if "post" in self.values else [])]
         own = ["/v1/notifications", "/v1/blocks", "/v1/saved", "/v1/follows", "/v1/mutes", "/saved"]
         paths = {"guest": [*public, "/b/$slug.atom"], "ann": public + own, "bob": public + own, "staff": [*public[2:], "/mod"]}
-        return {(who, path): self._read(who, path) for who in paths for path in paths[who]}
+        return {(who, path): self.read(who, path) for who in paths for path in paths[who]}
 
-    def _read(self, who, path):
+    def read(self, who, path):
         response = self.people[who].read("web", self.fill(path))
         if response.status != 200:
             return response.status
@@ -227,7 +227,10 @@ def test_everybody_sees_the_same_after_a_form_and_after_a_request(own_board, sce
             if is_worker_running:
                 progress.wait_for_events()
             seen = compare(scenes, step, seen)
+    progress.wait_for_events()
 
+    for scene in scenes:
+        assert [scene.read("guest", path) for path in ("/a/$second", "/v1/threads/$second")] == [410, 410]
     # The author's deletion has kept the comments, and the mention of Bob has followed his change of name.
     thread = seen["guest", "/v1/threads/$post"]
     assert thread["article"]["is_emptied"]

@@ -105,3 +105,12 @@ def test_saved_posts_are_those_of_the_page(join: Join, services: BoardServices, 
     assert "Keep me" in minji.get("/saved").text
     assert app.delete(f"/v1/saved/{ids[0]}").status_code == 204
     assert "Keep me" not in minji.get("/saved").text
+
+
+def test_saved_posts_say_that_they_may_be_stale(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    app = app_of(join("minji"))
+    app.put(f"/v1/saved/{services.article()['id']}")
+    assert app.get("/v1/saved").json()["may_be_stale"] is False
+    answer = services.answer
+    monkeypatch.setattr(services, "answer", lambda asked: answer(asked) | {"may_be_stale": True})
+    assert app.get("/v1/saved").json()["may_be_stale"] is True

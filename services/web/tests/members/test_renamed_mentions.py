@@ -56,6 +56,9 @@ def test_each_text_of_a_page_links_the_holder_of_its_time(june: User, services: 
     for days in (200, 45, 20, 0):  # Before the account, before the change, during the reservation, and now.
         services.comment(post["id"], content=PAY, created_at=days_ago(days))
     assert linked(post) == ["June Hollow", "June Hollow", "June Hollow", "Jun Park"]
+    thread = Visitor("en").client.get(f"/v1/threads/{post['id']}").json()
+    html = "".join(text["content_html"] for text in (thread["article"], *thread["comments"]))
+    assert [unquote(name) for name in re.findall('href="/u/([^"]+)"', html)] == linked(post)
 
 
 def test_one_request_dates_the_mentions_of_edited_texts(

@@ -182,3 +182,9 @@ def test_wrong_passwords_share_the_limit_of_log_ins(mina: User, monkeypatch: pyt
     change(app, "name", name="Kim", password="wrong")
     change(app, "password", new_password=NEW_PASSWORD, password="wrong")
     assert change(app, "name", name="Kim").status_code == log_in()["status"] == 429
+
+
+def test_a_new_secret_key_ends_the_refresh_tokens(mina: User, settings: Any) -> None:
+    app = log_in()
+    settings.SECRET_KEY = "the key after a leak"
+    assert refresh(app).status_code == 401

@@ -134,7 +134,7 @@ class RefreshToken(models.Model):
     """An app that stays logged in to an account. See `refresh_tokens`."""
 
     user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="refresh_tokens")
-    digest = models.CharField(max_length=64, unique=True)  # The token's SHA-256. The token itself is not stored.
+    digest = models.CharField(max_length=64, unique=True)  # The token's HMAC-SHA-256. The token itself is not stored.
     generation = models.PositiveIntegerField()  # The token is valid only while this is the user's `token_generation`.
     app_name = models.CharField(max_length=APP_NAME_MAX)
     created_at = models.DateTimeField()

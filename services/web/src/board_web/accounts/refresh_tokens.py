@@ -4,12 +4,12 @@ A refresh token is valid only for the account's token generation in which it was
 (see `revoking`) also ends it: a new password, a suspension, a change of the second factor, or the loss of staff rights.
 """
 
-import hashlib
 import secrets
 from contextlib import suppress
 from datetime import timedelta
 
 from django.db.models import F, Q, QuerySet
+from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now, publish
 from servicekit.rest.problems import NotFound
 
@@ -107,5 +107,5 @@ def _delete(user: User, condition: Q) -> None:
 
 
 def _digest(token: str) -> str:
-    """Hash a token. With 256 random bits, it needs neither a salt nor a slow hash."""
-    return hashlib.sha256(token.encode()).hexdigest()
+    """Hash a token with the secret key, so that a new key ends it, like a session. With 256 random bits, a fast hash is safe."""
+    return salted_hmac("refresh token", token, algorithm="sha256").hexdigest()

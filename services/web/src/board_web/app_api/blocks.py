@@ -43,7 +43,7 @@ class BlocksView(MemberView):
         user_ids = body_of(request, BlocksInput)["user_ids"]
         user = reader_of(request._request)
         if user is None:  # An operator's token may have no account, and then only its notifications can be silenced.
-            service.put_with_token(request.headers["Authorization"], "blocks", request.data)
+            service.put_with_token(request.headers["Authorization"], "blocks", {"user_ids": list(map(str, user_ids))})
         else:
             with changing(user):
                 blocks.replace(user, user_ids)

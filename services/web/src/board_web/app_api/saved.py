@@ -3,6 +3,7 @@
 from http import HTTPStatus
 from typing import Any
 
+from board_rules.reading._lag import may_be_stale_field
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -36,6 +37,7 @@ class SavedPostOutput(serializers.Serializer[Any]):
 class SavedListOutput(serializers.Serializer[Any]):
     items = SavedPostOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
+    may_be_stale = may_be_stale_field()
 
 
 class SavedListView(MemberView):
@@ -46,9 +48,11 @@ class SavedListView(MemberView):
         query = query_of(request, SavedQuery)
         found = posts.saved_by(user, before_id=query["cursor"], limit=query["page_size"] + 1)
         bookmarks, next_cursor = page(found, query["page_size"], lambda bookmark: str(bookmark.id))
-        ids = [str(bookmark.article_id) for bookmark in bookmarks]
+        if not bookmarks:
+            return Response(listed([], None) | {"may_be_stale": False})
+        projected = board.page_by_id([str(bookmark.article_id) for bookmark in bookmarks])
         blocked_ids = ids_blocked_by(user)
-        shown = posts.shown_by_id(board.articles_by_id(ids) if ids else [], blocked_ids)
+        shown = posts.shown_by_id(projected["items"], blocked_ids)
         articles = list(shown.values())
         add_views(articles, user)
         leave_out(blocked_ids, articles, user)
@@ -56,7 +60,8 @@ class SavedListView(MemberView):
             {"article_id": bookmark.article_id, "saved_at": bookmark.created_at, "article": shown.get(str(bookmark.article_id))}
             for bookmark in bookmarks
         ]
-        return Response(SavedListOutput(listed(items, next_cursor)).data)
+        body = listed(items, next_cursor) | {"may_be_stale": projected.get("may_be_stale", False)}
+        return Response(SavedListOutput(body).data)
 
 
 class SavedPostView(MemberView):

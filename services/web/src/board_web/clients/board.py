@@ -11,6 +11,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date, datetime
 from http import HTTPStatus
 from typing import Any, TypeVar
@@ -125,8 +126,12 @@ def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Articl
 
 def articles_by_id(article_ids: list[str]) -> list[Article]:
     """Return the list entries of those posts that the reader may read."""
-    items: list[Article] = _listed({"ids": ",".join(article_ids)})["items"]
-    return items
+    return page_by_id(article_ids)["items"]
+
+
+def page_by_id(article_ids: list[str]) -> ArticlePage:
+    """Like `articles_by_id`, with what read-view says about its lag."""
+    return _listed({"ids": ",".join(article_ids)})
 
 
 def article_states(article_ids: list[str], user: User | None = None) -> list[Article]:
@@ -209,6 +214,12 @@ def current_article(article_id: int, user: User | None) -> Article:
             _add_like(post, user)
     except Unavailable:
         return _projected(article_id, user, {})
+    except Refused as refusal:
+        if refusal.status == HTTPStatus.NOT_FOUND:
+            # The article service does not tell a deleted post from an unknown one. Read-view does, as for the page.
+            with suppress(Unavailable):
+                _projected(article_id, user, {})
+        raise
     return post
 
 

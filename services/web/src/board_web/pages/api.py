@@ -81,7 +81,7 @@ class HomeOutput(serializers.Serializer[Any]):
     pinned = HomeArticleOutput(many=True, help_text="With the first page: the notices. They are in the list too.")
     popular = HomePopularOutput(many=True, allow_null=True, help_text="With the first page: today's. Null during an outage.")
     boards = HomeBoardOutput(many=True, help_text="The boards of the menu.")
-    behind_seconds = serializers.IntegerField(help_text="How far the list lags, so that it may lack new posts. Normally 0.")
+    behind_seconds = serializers.IntegerField(help_text="How far read-view's consumer lags behind Kafka. Normally 0.")
     may_be_stale = may_be_stale_field()
 
 

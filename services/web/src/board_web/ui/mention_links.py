@@ -41,8 +41,8 @@ def thread_with_links(html: SafeString, comments: Iterable[_Text]) -> SafeString
     return mark_safe(head + "".join(each_with_links(items)))  # noqa: S308 - pieces of safe HTML
 
 
-def each_with_links(rendered: Sequence[tuple[SafeString, _Text | None]]) -> list[SafeString]:
-    """Like `with_links`, for many pairs of HTML and text, with one query for all of them."""
+def each_with_links(rendered: Sequence[tuple[str, _Text | None]]) -> list[SafeString]:
+    """Like `with_links`, for many pairs of safe HTML and text, with one query for all of them."""
     sources: dict[int, Source] = {}  # By the position in `rendered`, for the texts with mentions.
     words_by_source = {}
     lookups_left = LOOKUPS_MAX
@@ -57,8 +57,8 @@ def each_with_links(rendered: Sequence[tuple[SafeString, _Text | None]]) -> list
     for position, source in sources.items():
         pieces = _MARKED.split(linked[position])  # The odd indexes hold the mentions, each with its `@`.
         pieces[1::2] = [_link(typed, targets.get((source, _word(typed)))) for typed in pieces[1::2]]
-        linked[position] = mark_safe("".join(pieces))  # noqa: S308 - safe HTML and percent-encoded paths
-    return linked
+        linked[position] = "".join(pieces)
+    return [mark_safe(html) for html in linked]  # noqa: S308 - safe HTML and percent-encoded paths
 
 
 def _word(typed: str) -> str:

@@ -397,7 +397,7 @@ def thread_contents(article: Article, comments: list[Comment]) -> list[SafeStrin
     contents = [folded(cacheable_markdown(article["content"], top_heading=2))]
     contents += [folded(cacheable_markdown(comment["content"], top_heading=3)) for comment in comments]
     joined = mark_safe(_TEXT_SEPARATOR.join(contents))  # noqa: S308 - sanitized HTML and a literal tag
-    with_cards = map(mark_safe, presenting.with_galleries_and_cards(joined).split(_TEXT_SEPARATOR))
+    with_cards = presenting.with_galleries_and_cards(joined).split(_TEXT_SEPARATOR)
     return mention_links.each_with_links(list(zip(with_cards, [article, *comments], strict=True)))
 
 
