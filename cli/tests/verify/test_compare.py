@@ -170,3 +170,9 @@ def test_like_stays_uncertain_after_an_earlier_write_without_a_response() -> Non
     """The earlier request may still be in flight, and arrive last."""
     entries = [Entry("unlike", "3", user_id="8", certain=False), Entry("unlike", "3", user_id="8")]
     assert differences_of(FakeBoard(), entries) == []
+
+
+def test_a_deletion_that_only_emptied_its_article_is_no_difference() -> None:
+    board = FakeBoard()
+    board.articles["1"]["title"] = board.views["1"]["title"] = "[deleted]"
+    assert differences_of(board, [Entry("delete", "1")]) == []

@@ -147,3 +147,8 @@ class Board:
 
     def delete_comment(self, comment_id: str, writer_id: str) -> None:
         self.call("comment", "DELETE", f"comments/{comment_id}", by=writer_id)
+
+
+def is_emptied(article: Json) -> bool:
+    """Return whether its author has deleted the article's text, while its comments stay."""
+    return bool(article["title"] == "[deleted]")

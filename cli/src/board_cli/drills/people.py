@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from http import HTTPStatus
 
-from board_cli.clients.api import Board, Json, NoResponse, Refused
+from board_cli.clients.api import Board, Json, NoResponse, Refused, is_emptied
 from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
 from board_cli.waiting import Reminder, StallTimeout, attempts
@@ -12,7 +12,6 @@ from board_cli.waiting import Reminder, StallTimeout, attempts
 # The slug, Korean name and English name of the drills' own board. Their posts (articles, in the API) are deleted at the end.
 BOARD = ("drills", "훈련", "Drills")
 NAMES = ("drill", *(f"drill-{number}" for number in range(2, 9)))
-_EMPTIED_TITLE = "[deleted]"
 TITLE = "drill"
 POLL_SECONDS = 0.02
 DELETE_SECONDS = 30.0  # The cleanup gives up after this time without a deletion.
@@ -74,7 +73,7 @@ class People:
     def _list_posts(self) -> list[Json]:
         found = self.board.pages("article", "articles", board_id=self.board_id)
         # On a site that keeps the comments of others, deleting a post may only empty it, however often that is repeated.
-        posts = [post for post in found if post["writer_id"] in self._tokens and post["title"] != _EMPTIED_TITLE]
+        posts = [post for post in found if post["writer_id"] in self._tokens and not is_emptied(post)]
         self.remaining = len(posts)
         return posts
 

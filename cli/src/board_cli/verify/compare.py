@@ -12,7 +12,7 @@ from itertools import takewhile
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, Json
+from board_cli.clients.api import Board, Json, is_emptied
 from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
 from board_cli.verify.delays import EVICTED
@@ -83,7 +83,8 @@ def _check_write(
     """Check that the last acknowledged write of an article, like or comment is in effect. `doubtful`: another was unanswered."""
     article_id, name = entry.article_id, f"article {entry.article_id}"
     if entry.operation == "delete":
-        differences.expect(f"{name} was deleted, origin still has it", False, article_id in origins.articles)
+        has_text = article_id in origins.articles and not is_emptied(origins.articles[article_id])
+        differences.expect(f"{name} was deleted, origin still has it", False, has_text)
     elif entry.operation in ("create", "update"):
         if article_id in origins.hidden or (doubtful and article_id in origins.deleted):
             return
