@@ -1,5 +1,6 @@
 """Runs examples/front_end.html from another port than the board's, so that the browser applies CORS."""
 
+import re
 import threading
 from collections.abc import Iterator
 from functools import partial
@@ -11,8 +12,9 @@ import requests
 from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD, TIMEOUT_MS
 from local_http import LocalHTTPServer
+from photos import photo
 from playwright.sync_api import expect
-from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
+from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard
 from waiting import wait_until
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "front_end.html"
@@ -65,6 +67,11 @@ def test_the_example_stays_logged_in_and_shows_live_threads(board: EmbeddedBoard
     board.made("comment", "POST", "comments", {"article_id": created.value.json()["id"], "content": "**Live**"})
     expect(posts.first.locator("strong")).to_have_text("Live", timeout=TIMEOUT_MS)
     expect(posts.first.get_by_label("Your comment")).to_have_value("Half written")
+
+    headers = {"Authorization": f"Bearer {board.person(AUTHOR)[1]}", "Content-Type": "image/jpeg"}
+    picture = requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=headers, timeout=ANSWER_TIMEOUT_SECONDS).json()
+    board.made("comment", "POST", "comments", {"article_id": created.value.json()["id"], "content": picture["markdown"]})
+    expect(posts.first.locator("img")).to_have_attribute("src", re.compile("^blob:"), timeout=TIMEOUT_MS)
 
     refresh_token = page.evaluate("localStorage.refreshToken")
     page.get_by_role("button", name="Log out").click()

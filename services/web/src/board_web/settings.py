@@ -88,6 +88,7 @@ CORS_URLS_REGEX = r"""(?x)
       /v1/
     | / (?! (b|u)/ ) [a-z0-9-]+ /v1/  # Behind a service's name. The pages of a board or a member called v1 are not the API.
     | /api/ [a-z]+ \.json $           # The API's documents.
+    | /pictures/ | /files/ | /members/ [0-9]+ /picture/  # An app fetches the private ones with its token.
 """
 TEMPLATES = [
     {

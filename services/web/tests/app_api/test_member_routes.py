@@ -46,6 +46,7 @@ def test_only_staff_see_waiting_accounts_and_suspended_profiles(join: Join) -> N
     assert Client().get(f"/v1/members/{waiting.id}").status_code == 404
     assert app_of(join("olga")).put(f"/v1/blocks/{waiting.id}").status_code == 404
     assert Client().get("/v1/members", {"ids": ",".join(["5"] * 101)}).status_code == 400
+    assert Client().get("/v1/members?ids=5&ids=6").status_code == 400
 
 
 def test_pages_and_programs_share_one_list_of_blocks(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,11 @@ PROBLEM: dict[str, Any] = {
         "title": {"type": "string"},
         "status": {"type": "integer"},
         "code": {"type": "string"},
+        "current": {
+            "type": "object",
+            "additionalProperties": True,
+            "description": "After an edit with an outdated `version`: the object as it is now.",
+        },
         "errors": {
             "type": "array",
             "items": {

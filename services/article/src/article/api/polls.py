@@ -52,7 +52,9 @@ class PollOutput(PollFields):
 
 class VoteInput(serializers.Serializer[Any]):
     choices = serializers.ListField(child=serializers.IntegerField(min_value=0), min_length=1, max_length=OPTIONS_MAX)
-    version = serializers.IntegerField(min_value=1)
+    version = serializers.IntegerField(
+        min_value=1, help_text="The `version` with which the poll was read. After any edit of the post, read it again."
+    )
 
 
 class PollView(APIView):

@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from servicekit.rest.fields import IdField, IdsField
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.parsing import query_of
-from servicekit.rest.problems import NotFound
+from servicekit.rest.problems import BadInput, NotFound
 
 from board_web.accounts.models import User
 from board_web.clients.board import Json
@@ -47,6 +47,8 @@ class MembersView(ReaderView):
 
         They are in the order of `ids`. Those without a profile page are left out, such as deleted accounts and imported authors.
         """
+        if len(request.query_params.getlist("ids")) > 1:
+            raise BadInput("ids", "give it once, with commas between the ids")
         members = _find(query_of(request, MembersQuery)["ids"], reader_of(request._request))
         return Response(MemberListOutput({"items": members}).data)
 

@@ -20,8 +20,8 @@ from board_web.clients.http import Refused
 from board_web.counting.reading import readers
 from board_web.counting.selectors import views_of
 from board_web.pages.views import lists
+from board_web.ui.people import picture_path
 from board_web.ui.reading import reader_of
-from board_web.ui.reversing import cached_reverse
 
 
 class HomeQuery(PageQuery):
@@ -53,7 +53,7 @@ class HomeEntryFields(serializers.Serializer[Any]):
 
 class HomeArticleOutput(HomeEntryFields):
     id = IdField()
-    excerpt = serializers.CharField()
+    excerpt = serializers.CharField(help_text="The beginning of the content, as Markdown.")
     picture = serializers.CharField(allow_null=True, help_text="The path of its first picture. Add /thumbnail for a small one.")
     writer_is_staff = serializers.BooleanField(source="by_staff")
     writer_picture = serializers.SerializerMethodField(help_text="The path of the writer's profile picture.")
@@ -64,9 +64,7 @@ class HomeArticleOutput(HomeEntryFields):
     new_comments = serializers.IntegerField(default=0, help_text="The comments since the caller last opened its page.")
 
     def get_writer_picture(self, article: dict[str, Any]) -> str | None:
-        if not article["picture_hash"]:
-            return None
-        return cached_reverse("members:picture", article["writer_id"], article["picture_hash"])
+        return picture_path(article["writer_id"], article["picture_hash"])
 
 
 class HomePopularOutput(HomeEntryFields):
