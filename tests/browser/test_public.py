@@ -34,10 +34,12 @@ WRONG_PASSWORDS_MAX = 10
 # Routes for other services and for the operator, which the proxy must not publish.
 INTERNAL = re.compile(
     r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors|slice|total|gone)|comments/states|comment-counts/new"
-    r"|reading(/articles)?|internal/(mail|staff))$"
+    r"|reading(/articles)?|internal/(mail|staff|blocks|mentions))$"
 )
 # Routes that several services have are published under the service's name.
 SHARED = ("/v1/decisions", "/v1/openapi")
+# Notification has these routes too, but at the board's address web serves them and passes them on.
+THROUGH_WEB = ("/v1/blocks", "/v1/threads/1/read")
 
 
 @dataclass(frozen=True)
@@ -150,7 +152,8 @@ def test_every_route_of_every_service_is_published_or_known_to_be_internal(publi
             # read-view has the same paths as the article service, so all its routes are published under /read-view.
             has_prefix = service == "read-view" or (path in SHARED and service != "web")
             # TRACE changes nothing, so it is safe on every route. The response's `Allow` header shows which view answered.
-            direct_response = requests.request("TRACE", url + path, timeout=60)
+            serving_url = public.board.urls["web"] if path in THROUGH_WEB else url
+            direct_response = requests.request("TRACE", serving_url + path, timeout=60)
             proxied_response = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
             if INTERNAL.match(path):
                 assert proxied_response.status == 404, (service, path)
