@@ -8,6 +8,8 @@ from board_cli.services import SERVICES
 
 SAMPLE = re.compile(r'(?m)^board_http_requests_total\{.*route="/v1/(.*?)".*\} ([\d.]+)$')
 TRIES = 4
+# These are read by the clock: the reading policy by each process, and the decisions by web while any test's report is open.
+POLLED_ROUTES = ("reading", "decisions")
 
 
 def served(board) -> Counter:
@@ -15,7 +17,7 @@ def served(board) -> Counter:
     for name in SERVICES:
         text = requests.get(f"http://127.0.0.1:{board.layout.service_metrics_ports()[name]}/metrics", timeout=30).text
         for route, count in SAMPLE.findall(text):
-            if route != "reading":  # Each process renews its copy of the reading policy by the clock.
+            if route not in POLLED_ROUTES:
                 counts[name] += int(float(count))
     return counts
 
