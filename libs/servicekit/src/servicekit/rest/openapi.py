@@ -16,8 +16,8 @@ PROBLEM: dict[str, Any] = {
         "code": {"type": "string"},
         "current": {
             "type": "object",
-            "additionalProperties": True,
-            "description": "After an edit with an outdated `version`: the object as it is now.",
+            "description": "After an edit with an outdated `version`: the object as it is now, with all of its fields.",
+            "properties": {"version": {"type": "integer"}, "title": {"type": "string"}, "content": {"type": "string"}},
         },
         "errors": {
             "type": "array",
