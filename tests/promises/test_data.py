@@ -110,7 +110,7 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     had_valkey = "club" in story and story["club"]["observed"]["mutes"][0]["title"] is not None
     with postgresql("board") as url, valkey_server(tmp_path) as valkey:
         databases = stored.create_databases(url, sorted({"article", "comment", "web", *dumps}))
-        environment = {"VALKEY_URL": valkey.url, "READING_CHECKS": "strict"} if had_valkey else {}
+        environment = {"VALKEY_URL": valkey.url} | ({"READING_CHECKS": "strict"} if had_valkey else {})
         mail, workers = MailServer(), ["web", "notification"] if had_valkey else ["web"]
         environment |= mail.environment | {"BOARD_BACKUPS": str(tmp_path / "backups")}
         services = Services(ROOT, Path(sys.executable), databases, tmp_path / "keys", environment)
@@ -227,7 +227,7 @@ def check_account(board: RunningBoard, story: Json) -> None:
     """The token, the session and the password from before."""
     account = story["account"]
     path, headers = f"articles/{story['post']}/likes/me", {"Authorization": f"Bearer {account['token']}"}
-    # With anything private, an old token is taken only once web's worker has published the list of revoked ones.
+    # A token is taken only once web has published the list of revoked ones.
     wait_until(lambda: board.ask("article", "GET", path, headers=headers).status_code != 503, "the list of revoked tokens")
     like = board.ask("article", "GET", path, headers=headers)
     assert (like.status_code, like.json().get("liked")) == (200, True)

@@ -276,3 +276,15 @@ class ServiceProcess:
             process.kill()
             process.wait()
             raise AssertionError(f"the {self.kind} did not end: {self.log_text()}") from None
+
+
+@contextmanager
+def server_that_takes_tokens(manage: Path, directory: Path) -> Iterator[ServiceProcess]:
+    """Run a service's `manage.py web` beside a Valkey with an empty list of revocations, without which it refuses tokens."""
+    from peers.valkey import valkey
+    from servicekit.rest import revocations
+
+    with valkey(directory) as server, server.client() as client:
+        client.set(revocations.KEY, "{}")
+        with ServiceProcess(manage, "web", directory / "web.log", VALKEY_URL=server.url) as web:
+            yield web

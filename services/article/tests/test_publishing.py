@@ -20,7 +20,7 @@ from board_events.topics import ARTICLE_TOPIC
 from board_topics import Taken, by_key, create_topics, read_topic, without_repetition
 from django.db import connection
 from repeats import either_database, soak_after
-from service_suite import Database, ServiceProcess, bearer
+from service_suite import Database, ServiceProcess, bearer, server_that_takes_tokens
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
 from servicekit.rest.identity import Caller
@@ -136,7 +136,7 @@ def test_posts_are_accepted_while_the_broker_is_down_and_published_later(
 ) -> None:
     """Posts are accepted, the worker's readiness probe reports the outage, and the events arrive later, in order."""
     with (
-        ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
+        server_that_takes_tokens(MANAGE, tmp_path) as web,
         ServiceProcess(MANAGE, "worker", tmp_path / "worker.log") as worker,
         signed_in() as session,
     ):
@@ -169,7 +169,7 @@ def test_web_and_relay_write_to_sqlite_concurrently_without_lock_errors(
     """With several writers, no process logs "database is locked", and every event arrives."""
     written: list[str] = []
     with (
-        ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
+        server_that_takes_tokens(MANAGE, tmp_path) as web,
         ServiceProcess(MANAGE, "worker", tmp_path / "worker.log") as worker,
     ):
         write_for_a_while(web, written, seconds)

@@ -15,7 +15,7 @@ import requests
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from board_topics import by_key, create_topics, read_topic, without_repetition
 from repeats import either_database
-from service_suite import Database, ServiceProcess, bearer
+from service_suite import Database, ServiceProcess, bearer, server_that_takes_tokens
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
 from tinykraft.testing import BrokerProcess
@@ -37,7 +37,7 @@ def broker(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BrokerPro
 @either_database
 def test_comments_arrive_in_the_order_of_their_versions(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
     with (
-        ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
+        server_that_takes_tokens(MANAGE, tmp_path) as web,
         ServiceProcess(MANAGE, "worker", tmp_path / "worker.log"),
     ):
         for article_id in ("7", "8", "9"):

@@ -163,6 +163,9 @@ def test_web_takes_its_first_list_from_the_database(valkey: ValkeyServer, monkey
     monkeypatch.setattr(revocations.known, "_keep_reading", lambda: None)
     revocations.follow()
     revoking.load_if_unknown()
+    of_another_service = revocations.Revocations()
+    of_another_service.refresh()
+    assert of_another_service.is_revoked(mina.id, 0)
     assert not is_accepted(minas_token) and is_accepted(juns_token)
 
 

@@ -53,9 +53,13 @@ def announce() -> None:
 
 
 def load_if_unknown() -> None:
-    """Give a process of web that has started without Valkey the list from the database."""
+    """If Valkey has not given this process of web the list, take it from the database, and offer it to the other services."""
     try:
         revocations.known.fall_back_on(_stored_list)
+        if revocations.known.is_in_doubt:
+            announce()
+    except RedisError as error:
+        log.warning("failed to store the revoked tokens in Valkey, which the worker will do: %s", error)
     except (DatabaseError, InterfaceError) as error:
         log.warning("failed to read the revoked tokens from the database too: %s", error)
     finally:
