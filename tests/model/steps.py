@@ -291,6 +291,8 @@ class Steps:
                 self.club.unnoticed_uploads.add(upload.marker)
             former, text.mentioned, text.upload = text.mentioned, mentioned, upload
             vars(text).update(texts, quoted="")
+            # A mention that staff have added notifies nobody, but it shows a name like any other.
+            text.post.involved.update(member for member in self.club.members if f"@{member.name}" in fields["content"].split())
             if mentioned is not former:
                 run.notifications.mention_changed(text, former)
             self._edited(text, person, fields.get("reason", ""))
