@@ -135,3 +135,9 @@ def test_notification_without_a_cause_or_with_a_wrong_text_is_reported(person: s
     rows = right()
     rows[person].append(wrong)
     assert expected in compared(rows)
+
+
+def test_a_hidden_comment_that_is_handed_over_has_its_new_writer() -> None:
+    found, data = causes(), {"article_id": "10", "comment_id": "22", "writer_id": "2"}
+    found.take({"type": "comment.deleted", "aggregateversion": 99, "data": data})
+    assert found.texts["comment", "22"].writer_id == "2"

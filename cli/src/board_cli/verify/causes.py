@@ -85,9 +85,11 @@ class Causes:
 
     def _take_text(self, kind: str, version: int, data: dict[str, Any]) -> None:
         text = self.texts.setdefault((kind, data[f"{kind}_id"]), Text(data["article_id"]))
-        if "writer_id" in data:  # Not every event type has the writer.
+        if "writer_id" in data and "content" in data:  # Not every event type has the writer.
             text.created_at = datetime.fromisoformat(data["created_at"])
             text.writer_id, text.parent_id = data["writer_id"], data.get("parent_id")
+        elif text.writer_id and version > text.version:  # An imported text may be handed over while it is hidden.
+            text.writer_id = data.get("writer_id", text.writer_id)
         if version >= text.version:
             content = data.get("content")
             text.version = version

@@ -71,6 +71,7 @@ class Hidden(Removed):
     """An article that staff have hidden, and may show again."""
 
     reason: Annotated[str, Rules(min_length=1, max_length=200)]
+    writer_id: NotRequired[Id]  # Only for an imported article, because an account may take it over while it is hidden.
 
 
 class Likes(TypedDict):

@@ -56,6 +56,7 @@ class Deleted(Changed):
     """A comment that was deleted or hidden."""
 
     comment_id: Id
+    writer_id: NotRequired[Id]  # The new writer of an imported comment that is handed over while it is hidden.
 
 
 class Counted(Thread):

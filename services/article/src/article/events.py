@@ -10,6 +10,7 @@ from board_events.fields import poll_text, post_attributes, post_texts
 from board_rules.decisions.models import Decision
 from board_rules.reading.policy import EVERYBODY
 from servicekit.envelope import format_time
+from servicekit.ids import is_imported
 from servicekit.outbox.publishing import NewEvent
 
 from article.models import Article, Tombstone
@@ -58,6 +59,8 @@ def deleted(article: Article | Tombstone) -> NewEvent:
 
 def _hidden(article: Article) -> NewEvent:
     data: types.Hidden = {**_removed(article), "reason": article.hidden_reason}
+    if is_imported(article.id):  # An account may take it over while it is hidden.
+        data["writer_id"] = str(article.writer_id)
     return NewEvent(types.HIDDEN, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 

@@ -9,6 +9,7 @@ from board_events import comment as types
 from board_events.fields import comment_texts
 from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
+from servicekit.ids import is_imported
 from servicekit.outbox.publishing import NewEvent
 
 from comment.models import Comment, Thread
@@ -16,7 +17,7 @@ from comment.models import Comment, Thread
 
 def created(comment: Comment, thread: Thread) -> NewEvent:
     if comment.hidden_reason:
-        return deleted(comment, thread)
+        return deleted(comment, thread, names_writer=is_imported(comment.id))  # An account may have taken it over.
     data: types.Created = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
@@ -53,7 +54,7 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
     return _event(types.UPDATED, thread, data)
 
 
-def deleted(comment: Comment, thread: Thread) -> NewEvent:
+def deleted(comment: Comment, thread: Thread, *, names_writer: bool = False) -> NewEvent:
     data: types.Deleted = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
@@ -61,6 +62,8 @@ def deleted(comment: Comment, thread: Thread) -> NewEvent:
         "comment_version": thread.comment_version,
         "last_comment_at": _last_comment_at(thread),
     }
+    if names_writer:
+        data["writer_id"] = str(comment.writer_id)
     return _event(types.DELETED, thread, data)
 
 

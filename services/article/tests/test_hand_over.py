@@ -1,0 +1,21 @@
+"""The event of an imported article that an account takes over."""
+
+import json
+
+import pytest
+from article.models import Article
+from article.writers import articles_hand_over
+from django.utils.timezone import now
+from servicekit.ids import IMPORT_MARK
+from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.identity import Caller
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_hidden_article_names_its_new_writer_and_not_its_text(database: object) -> None:
+    fields = {"content": "secret", "writer_id": IMPORT_MARK, "created_at": now(), "hidden_reason": "spam"}
+    Article.objects.create(id=IMPORT_MARK, board_id=1, title="t", modified_at=now(), **fields)
+    articles_hand_over(author_id=IMPORT_MARK, writer_id=7, by=Caller(IMPORT_MARK, "author"))
+    event = json.loads(bytes(OutboxEvent.objects.get().value))
+    assert (event["type"], event["data"]["writer_id"]) == ("article.hidden", "7")
+    assert "secret" not in str(event)
