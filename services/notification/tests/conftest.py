@@ -82,9 +82,9 @@ class Board:
         fields = self._made[article_id].data | {"board_id": str(board_id)}
         self._made[article_id] = self._article("article.updated", fields.pop("article_id"), **fields)
 
-    def remove_post(self, article_id: str, *, hidden: bool = False) -> None:
+    def remove_post(self, article_id: str, *, hidden: bool = False, **more: Any) -> None:
         fields = {"created_at": self._made[article_id].data["created_at"]} | ({"reason": "광고"} if hidden else {})
-        self._article("article.hidden" if hidden else "article.deleted", article_id, **fields)
+        self._article("article.hidden" if hidden else "article.deleted", article_id, **fields, **more)
 
     def _comment(self, event_type: str, data: dict[str, Any]) -> Envelope:
         version = next(self._versions)
@@ -104,11 +104,11 @@ class Board:
     def edit_comment(self, comment_id: str, content: str, **more: Any) -> None:
         self._comment("comment.updated", self._ids(comment_id) | more | {"content": content, "modified_at": self._time()[1]})
 
-    def remove_comment(self, comment_id: str) -> None:
-        self._comment("comment.deleted", self._ids(comment_id))
+    def remove_comment(self, comment_id: str, **more: Any) -> None:
+        self._comment("comment.deleted", self._ids(comment_id) | more)
 
-    def restore_comment(self, comment_id: str) -> None:
-        self._comment("comment.created", self._made[comment_id].data)
+    def restore_comment(self, comment_id: str, **more: Any) -> None:
+        self._comment("comment.created", self._made[comment_id].data | more)
 
     def decide(self, action: str, kind: str, subject_id: object, *, by: int = 9) -> None:
         """Make a staff decision."""

@@ -89,6 +89,7 @@ class Text(models.Model):
     parent = models.CharField(max_length=KEY_MAX, default="")  # The key of the comment that it replies to.
     # The board on which an article was last shown. It is null for a comment, and in rows of release 0.12 or earlier.
     board_id = models.BigIntegerField(null=True)
+    handed_over_at = models.DateTimeField(null=True)  # When an imported text was given to its present writer.
 
     class Meta:
         db_table = "text"
@@ -176,6 +177,7 @@ class Notification(models.Model):
     article = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, related_name="+")
     action = models.TextField(default="")
     reason = models.TextField(default="")
+    staff_id = models.BigIntegerField(null=True)  # Who made the decision. The recipient is not told.
     # An edit has removed the mention. The row stays, so that adding the mention again does not notify twice.
     is_withdrawn = models.BooleanField(default=False)
     is_muted = models.BooleanField(default=False)  # The cause was written while the recipient had muted the article.

@@ -149,9 +149,17 @@ class Notifier:
             decision.delete()
 
     def notify_of_decision(self, decision: Decision, writer_id: int, text: Text | None) -> None:
-        if writer_id != decision.staff_id and not Notification.objects.filter(cause=decision.key).exists():
+        """Notify the writer, unless the decision is their own. One from before the text became theirs counts as read."""
+        stored = Notification.objects.filter(cause=decision.key)
+        if writer_id == decision.staff_id:
+            # A row of release 1.2.0 does not say who decided, so it may have come to them with an imported text.
+            badges.mark_recipients_changed(stored)
+            stored.delete()
+        elif not stored.exists():
             details = {"cause": decision.key, "at": decision.at, "action": decision.action, "reason": decision.reason}
-            self._create(Notification(recipient_id=writer_id, kind=Kind.DECISION, **details), text)
+            notification = Notification(recipient_id=writer_id, kind=Kind.DECISION, staff_id=decision.staff_id, **details)
+            is_inherited = text is not None and text.handed_over_at is not None and decision.at < text.handed_over_at
+            self._create(notification, text, is_copied=is_inherited)
 
     def _create(self, notification: Notification, text: Text | None, *, is_copied: bool = False) -> None:
         if notification.at < self._now - RETENTION or self.has_left(notification.recipient_id):

@@ -13,8 +13,8 @@ from servicekit.db.plain_sql import rows
 from servicekit.envelope import Envelope
 
 from notification import badges
-from notification.models import ARTICLE, COMMENT, Kind, Member, Mention, Notification, PastName, Text, key_of, where
-from notification.notifying import Notifier
+from notification.models import ARTICLE, COMMENT, Decision, Kind, Member, Mention, Notification, PastName, Text, key_of, where
+from notification.notifying import ID_TOLERANCE, Notifier
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,8 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     was_shown = text.is_shown
     # The first event that names the writer is no move, because the article was in no board before.
     is_moved = text.writer_id is not None and content is not None and _is_move(text, event, content)
-    reveals_writer = origin is not None and _take_origin(text, origin, version)
+    is_handed_over = _hand_over(notifier, text, event, is_restored=content is not None and not was_shown)
+    reveals_writer = is_handed_over or (origin is not None and _take_origin(text, origin))
     has_mentions = False
     if version >= text.version:
         text.version = version
@@ -81,17 +82,33 @@ def _mark_badges_changed(text: Text) -> None:
         badges.mark_recipients_changed(Notification.objects.filter(article=text.key))
 
 
-def _take_origin(text: Text, origin: Origin, version: int) -> bool:
-    """Set the text's writer if it is unknown or has changed, and return whether it was."""
-    writer_id = int(origin.writer_id)
+def _hand_over(notifier: Notifier, text: Text, event: Envelope, *, is_restored: bool) -> bool:
+    """Change a known text's writer if the event names another one, and return whether it does.
+
+    This happens when an account takes over an imported text, which may be hidden. The decisions about the text go with it.
+    """
+    former_id = text.writer_id
+    if former_id is None or (event.aggregateversion or 0) <= text.version:
+        return False
+    writer_id = int(event.data.get("writer_id", former_id))
+    if writer_id == former_id:
+        return False
+    text.writer_id = writer_id
+    # Events of release 1.2.0 name a hidden text's new writer only when it is restored, which staff have decided just before.
+    text.handed_over_at = event.time - ID_TOLERANCE if is_restored else event.time
+    for row in Notification.objects.filter(recipient_id=former_id, text=text, kind=Kind.DECISION).order_by("id"):
+        decision = Decision(key=row.cause, action=row.action, reason=row.reason, staff_id=row.staff_id, at=row.at)
+        row.delete()
+        badges.mark_changed(former_id)
+        notifier.notify_of_decision(decision, writer_id, text)
+    return True
+
+
+def _take_origin(text: Text, origin: Origin) -> bool:
+    """Set the text's writer if it is unknown, and return whether it was."""
     if text.writer_id is not None:
-        if version <= text.version or text.writer_id == writer_id:
-            return False
-        # An account has taken over an imported text, and with it the decisions about that.
-        Notification.objects.filter(recipient_id=text.writer_id, text=text, kind=Kind.DECISION).update(
-            recipient_id=writer_id, is_seen=True, is_read=True, mail_priority=None
-        )
-    text.writer_id, text.created_at = writer_id, datetime.fromisoformat(origin.created_at)
+        return False
+    text.writer_id, text.created_at = int(origin.writer_id), datetime.fromisoformat(origin.created_at)
     text.parent = key_of(COMMENT, origin.parent_id) if origin.parent_id else ""
     return True
 
