@@ -14,7 +14,7 @@ from functools import partial
 from board_cli.terminal import Terminal
 from soak_results import GitError, commits_since, version_of
 
-from bench.board import api, console, first_minute, pages, size, small_server, upkeep, work, work_commands
+from bench.board import api, console, first_minute, pages, pipeline, size, small_server, upkeep, work, work_commands
 from bench.broker import comparison, image, tasks
 from bench.report import board_table, document, plot, table
 from bench.report.raw_results import RawResults, Result
@@ -28,6 +28,7 @@ TRIAL = {
     pages: "--rounds 1 --starts 1 --posts 100 200",
     console: "--rounds 1 --seconds 1 --kills 1",
     api: "--rounds 1 --seconds 1",
+    pipeline: "--rounds 1 --writes 60",
     size: "--rounds 1 --posts 2000",
     tasks: "--rounds 1",
 }
@@ -63,6 +64,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
     return found | {
         "pages": Table(pages.TITLE, pages.step_names(), partial(pages.measure, of_pages), board_table.HEADER, page_rows),
         "api": _of_board(api.TITLE, partial(api.measure, api.arguments(words[api])), api.BOUNDS),
+        "pipeline": _of_board(pipeline.TITLE, partial(pipeline.measure, pipeline.arguments(words[pipeline])), pipeline.BOUNDS),
         "small-server": _of_board(small_server.TITLE, lambda: [small_server.measure(of_pages.memory_limit)], small_server.BOUNDS),
         "console": _of_board(console.TITLE, partial(console.measure, of_console), console.BOUNDS, f"{of_console.kills} kills"),
         "tasks": Table(tasks.TITLE, ["all"], lambda _: iter(tasks.measure(of_tasks).items()), tasks.HEADER, tasks.rows),

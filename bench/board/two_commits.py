@@ -103,10 +103,10 @@ def running(checkout: Path) -> Iterator[Board]:
             board.reserved_ports.close()
 
 
-def earlier_checkout() -> Path:
-    """Return a checkout of EARLIER, which is kept for later runs."""
-    checkout = CHECKOUTS / EARLIER
+def earlier_checkout(commit: str = EARLIER) -> Path:
+    """Return a checkout of the commit, which is kept for later runs."""
+    checkout = CHECKOUTS / commit
     if not (checkout / "board").exists():
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", document.ROOT, checkout], check=True)
-        subprocess.run(["git", "checkout", "--quiet", EARLIER], cwd=checkout, check=True)
+        subprocess.run(["git", "checkout", "--quiet", commit], cwd=checkout, check=True)
     return checkout
