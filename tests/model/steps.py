@@ -1011,7 +1011,8 @@ class Steps:
     def claim_import(self, pick: Random) -> None:
         """Somebody joins with the address of an imported author, and confirms it."""
         text = choose(pick, [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted])
-        if len(self.club.members) >= PEOPLE_MAX:
+        # A run ends only when it has taken this step, and a club is full for most of the time.
+        if len(self.club.members) >= PEOPLE_MAX and "claim_import" in self.run.counts:
             raise NothingToDo
         self.run.wait_for_events()
         self._hand_over(text, self._invite(pick, text.writer.address))

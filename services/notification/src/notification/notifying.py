@@ -69,8 +69,11 @@ class Notifier:
         member = self.find_member(member_id) if member_id is not None else None
         return member is not None and member.has_left
 
-    def sync_notifications(self, text: Text, *, is_new: bool = False) -> None:
-        """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
+    def sync_notifications(self, text: Text, *, is_new: bool = False, read_before: datetime | None = None) -> None:
+        """Create, update or withdraw the text's notifications to match its recipients.
+
+        With `is_new`, none can exist yet. New ones whose cause is older than `read_before` are created as read.
+        """
         if text.writer_id is None or is_imported(text.subject_id) or self.has_left(text.writer_id):
             return
         recipients = self._recipients(text)
@@ -89,7 +92,8 @@ class Notifier:
         for recipient_id, (kind, at) in list(recipients.items())[: max(0, RECIPIENTS_MAX - len(stored_rows))]:
             notification = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
             is_copied = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
-            self._create(notification, text, is_copied=is_copied)
+            is_inherited = read_before is not None and at < read_before
+            self._create(notification, text, is_copied=is_copied or is_inherited)
 
     def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
@@ -143,7 +147,7 @@ class Notifier:
         else:
             dependents = where(Text, 'article_id = %s AND "key" <> %s', text.article_id, text.key)
         for dependent in sorted(dependents, key=lambda dependent: dependent.created_at or self._now):
-            self.sync_notifications(dependent)
+            self.sync_notifications(dependent, read_before=text.handed_over_at)
         for decision in where(Decision, "subject = %s", text.key):
             self.notify_of_decision(decision, text.writer_id, text)
             decision.delete()
