@@ -1,8 +1,34 @@
-"""The score that ranks the popular articles. The service, the pages and `./board verify` all follow this file.
+"""The counts and the score that rank the popular articles. The service, the pages and `./board verify` all follow this file.
 
 The order of the lists is stored, so run `./board manage popular rebuild` after a change (docs/exercises.md).
 `verify` imports this file without Django's settings, so it must not use them.
 """
+
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+from board_events import article, comment
+from servicekit.envelope import EventType
+
+
+class RankedCount(NamedTuple):
+    """A number that earns an article points. Each of its `events` has the new total and its version, in the two named fields."""
+
+    name: str
+    events: tuple[EventType[Any], ...]
+    count_field: str
+    version_field: str
+
+
+# To rank by another count, add it at the end, and give `score` a parameter for it with the default 0.
+COUNTS = (
+    RankedCount("likes", (article.LIKED, article.UNLIKED, article.LIKES_COUNTED), "like_count", "like_version"),
+    RankedCount(
+        "comments", (comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED), "comment_count", "comment_version"
+    ),
+    RankedCount("views", (article.VIEWED,), "view_count", "view_version"),
+)
+PERIODS = {"24h": timedelta(hours=24), "7d": timedelta(days=7), "30d": timedelta(days=30)}
 
 LIKE_POINTS = 3
 COMMENT_POINTS = 2
