@@ -6,6 +6,7 @@ Also kept only for released programs: `learn.state.Gate.MEMBER`, the module `pag
 """
 
 ALIASES = {
+    "board_web.accounts.limits:IPV6_PREFIX": "board_web.networks:IPV6_PREFIX",
     "board_web.asgi_helpers": "servicekit.rest.serving.asgi",
     "board_web.elastic_threads": "servicekit.runtime.elastic_threads",
     "board_web.server.protocol": "servicekit.rest.serving.protocol",

@@ -5,7 +5,6 @@ checked, so concurrent attempts gain nothing. The lowest limit is per name and n
 out a user on another.
 """
 
-import ipaddress
 import math
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,6 +17,7 @@ from servicekit.rest.identity import CLOCK_SKEW
 
 from board_web.accounts.models import Attempts, User
 from board_web.accounts.names import fold
+from board_web.networks import network_of
 
 LOG_IN_WINDOW = timedelta(minutes=5)
 PER_NAME_AND_NETWORK = 10
@@ -31,7 +31,6 @@ RESET_REQUESTS_PER_NETWORK = 20
 MAILS_PER_ADDRESS = 5
 DOWNLOADS_PER_ACCOUNT = 10
 PICTURES_PER_ACCOUNT = 300
-IPV6_PREFIX = 64  # One customer usually has a whole IPv6 network of this size.
 
 
 class TooMany(Exception):
@@ -58,7 +57,7 @@ class LogIn:
 
 def begin_log_in(name: str, address: str) -> LogIn:
     """Count a log-in attempt. Raises TooMany if a limit is reached."""
-    network, name_hash = _network(address), _digest(fold(name))
+    network, name_hash = network_of(address), _digest(fold(name))
     limits = {f"{name_hash} {network}": PER_NAME_AND_NETWORK, f"name:{name_hash}": PER_NAME, f"network:{network}": PER_NETWORK}
     _count(limits, LOG_IN_WINDOW)
     return LogIn(tuple(limits))
@@ -79,7 +78,7 @@ def forget(name: str) -> None:
 
 
 def count_reset_request(address: str) -> None:
-    _count({f"reset:{_network(address)}": RESET_REQUESTS_PER_NETWORK}, HOUR)
+    _count({f"reset:{network_of(address)}": RESET_REQUESTS_PER_NETWORK}, HOUR)
 
 
 def count_mail(user: User) -> None:
@@ -103,7 +102,7 @@ def count_test_mail(most: int) -> None:
 
 def count_sign_up(address: str) -> None:
     """Sign-ups from the loopback address are exempt, because local users could also run `manage.py tokens`."""
-    network = _network(address)
+    network = network_of(address)
     if not network.is_loopback:
         _count({f"sign-up:{network}": SIGN_UPS_PER_NETWORK}, SIGN_UP_WINDOW)
 
@@ -127,14 +126,3 @@ def _count(limits: dict[str, int], window: timedelta) -> None:
 def _digest(text: str) -> str:
     """Hash a name or an address, which must not remain in any file after its account is deleted."""
     return salted_hmac("attempts", text.encode(errors="replace"), algorithm="sha256").hexdigest()[:32]
-
-
-def _network(address: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
-    """Return the IPv4 address or the IPv6 /64 as a network. Visitors without a valid address share one."""
-    try:
-        ip = ipaddress.ip_address(address)
-    except ValueError:
-        return ipaddress.ip_network("0.0.0.0")
-    if isinstance(ip, ipaddress.IPv6Address) and ip.ipv4_mapped is None:
-        return ipaddress.ip_network((ip, IPV6_PREFIX), strict=False)
-    return ipaddress.ip_network(getattr(ip, "ipv4_mapped", ip))  # `::ffff:1.2.3.4` counts as `1.2.3.4`.
