@@ -194,6 +194,21 @@ def test_bots_and_prefetches_are_not_counted(client: Redis, counter: writing.Vie
     assert counts() == {ARTICLE: (1, 1)}
 
 
+@pytest.mark.parametrize("address", ["10.0.0.1", "2001:db8::{}"])
+def test_changing_headers_gives_a_guest_few_views(client: Redis, counter: writing.ViewCounter, address: str) -> None:
+    readers = reading.Readers()
+    for number in range(60):
+        readers.count(request(agent=f"Browser {number}", address=address.format(number), Cookie=f"a={number}"), ARTICLE)
+    # A member on that network, a guest elsewhere, and a view of another post still count.
+    readers.count(request(7, address=address.format(1)), ARTICLE)
+    readers.count(request(address="10.0.0.2"), ARTICLE)
+    readers.count(request(address=address.format(1)), ARTICLE + 1)
+    wait_until(lambda: client.keys(f"board_web:seen:{ARTICLE + 1}:*"), "the last view to arrive")
+    counter.write_batch()
+    assert counts() == {ARTICLE: (6 + 2, 1), ARTICLE + 1: (1, 1)}
+    assert all(client.ttl(key) > 0 for key in client.keys("board_web:seen:*"))
+
+
 def test_imported_views_keep_their_times(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     records = [
         {"article_id": str(ARTICLE), "view_count": 20, "counted_at": "2026-01-02T23:59:59+09:00"},

@@ -11,6 +11,7 @@ from django.utils.crypto import salted_hmac
 from redis import RedisError
 
 from board_web.counting import valkey
+from board_web.networks import network_of
 
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
@@ -27,7 +28,7 @@ class Readers:
     """A queue of views, and the thread that sends them to Valkey. The first view starts the thread."""
 
     def __init__(self) -> None:
-        self._queue: queue.Queue[tuple[int, str]] = queue.Queue(QUEUE_MAX)
+        self._queue: queue.Queue[tuple[int, str, str | None]] = queue.Queue(QUEUE_MAX)
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
 
@@ -46,16 +47,16 @@ class Readers:
                 self._thread = threading.Thread(target=self._run, name="readers", daemon=True)
                 self._thread.start()
         try:
-            self._queue.put_nowait((article_id, reader_of(request)))
+            self._queue.put_nowait((article_id, reader_of(request), _guest_network(request)))
         except queue.Full:
             log.warning("too many views at once; one of article %d is not counted", article_id)
 
     def _run(self) -> None:
         client = valkey.connect()
         while True:
-            article_id, reader = self._queue.get()
+            article_id, reader, network = self._queue.get()
             try:
-                valkey.see(client, article_id, reader)  # Counts the view, unless this reader was counted recently.
+                valkey.see(client, article_id, reader, network)  # Counts the view, unless this reader was counted recently.
             except RedisError as error:
                 log.warning("views are not counted: %s", error)
                 time.sleep(BACKOFF_SECONDS)
@@ -69,6 +70,18 @@ def reader_of(request: HttpRequest) -> str:
     """Return an anonymous id for the reader: a keyed hash of the account, or of the IP address and browser."""
     user_id = getattr(request.user, "id", None)
     who = f"user {user_id}" if user_id else f"{request.META.get('REMOTE_ADDR')} {request.headers.get('User-Agent')}"
+    return _anonymous(who)
+
+
+def _guest_network(request: HttpRequest) -> str | None:
+    """Return an anonymous id for a guest's network, or None for a member."""
+    if getattr(request.user, "id", None):
+        return None
+    network = network_of(request.META.get("REMOTE_ADDR", ""))
+    return _anonymous(str(network))
+
+
+def _anonymous(who: str) -> str:
     return salted_hmac("reader", who, algorithm="sha256").hexdigest()[:32]
 
 

@@ -17,13 +17,19 @@ from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
 SEEN_SECONDS = 600  # A reader who returns within this time is not counted again.
+# A guest can pose as many readers by changing the User-Agent. So all guests of one network together add only as many views of a
+# post in an hour as one returning reader could.
+_NETWORK_SECONDS = 3600
+_NETWORK_VIEWS_MAX = _NETWORK_SECONDS // SEEN_SECONDS
 BATCH_ARTICLES = 500
 
 # A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON.
-# KEYS: the reader's marker, _NEW, _FULL. ARGV: the marker's lifetime, the post id, an id for a new batch, the batch size,
-# the channel that wakes the worker.
+# KEYS: the reader's marker, _NEW, _FULL and, for a guest, the network's counter. ARGV: the marker's lifetime, the post id, an id
+# for a new batch, the batch size, the channel that wakes the worker, and the limit and the lifetime of the network's counter.
 _SEE = """
+if KEYS[4] and tonumber(redis.call('GET', KEYS[4]) or 0) >= tonumber(ARGV[6]) then return end
 if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
+if KEYS[4] and redis.call('INCR', KEYS[4]) == 1 then redis.call('EXPIRE', KEYS[4], ARGV[7]) end
 if redis.call('HLEN', KEYS[2]) > tonumber(ARGV[4]) and redis.call('HEXISTS', KEYS[2], ARGV[2]) == 0 then
   redis.call('RPUSH', KEYS[3], cjson.encode(redis.call('HGETALL', KEYS[2])))
   redis.call('DEL', KEYS[2])
@@ -68,12 +74,13 @@ def connect() -> Redis:
     return client_for(settings.VALKEY_URL, TIMEOUT_SECONDS, decode_responses=True)
 
 
-def see(client: Redis, article_id: int, reader: str) -> None:
-    """Count a view, unless this reader was counted within SEEN_SECONDS."""
-    keys = (f"board_web:seen:{article_id}:{reader}", _NEW, _FULL)
-    client.eval(
-        _SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES), idling.channel()
-    )
+def see(client: Redis, article_id: int, reader: str, network: str | None = None) -> None:
+    """Count a view, unless this reader was counted within SEEN_SECONDS, or a guest's `network` has reached its limit."""
+    keys = [f"board_web:seen:{article_id}:{reader}", _NEW, _FULL]
+    if network is not None:
+        keys.append(f"board_web:seen:{article_id}:network:{network}")
+    arguments = (SEEN_SECONDS, article_id, uuid.uuid4(), BATCH_ARTICLES, idling.channel(), _NETWORK_VIEWS_MAX, _NETWORK_SECONDS)
+    client.eval(_SEE, len(keys), *keys, *map(str, arguments))
 
 
 def take(client: Redis) -> Batch | None:

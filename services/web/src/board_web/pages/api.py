@@ -126,7 +126,7 @@ class ViewsView(ReaderView):
         """Count a view of a post.
 
         A reader counts once in ten minutes, here and on the pages together. Without a token, readers differ by their address and
-        User-Agent. Crawlers and views of a hidden post do not count.
+        User-Agent, and one address adds at most six views an hour. Crawlers and views of a hidden post do not count.
         """
         article = board.article(article_id, user=reader_of(request._request))
         if not article.get("hidden_reason"):
