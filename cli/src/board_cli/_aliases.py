@@ -2,7 +2,7 @@
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
 Also kept only for released programs: the defaults with which `commands` read their newer options, and the default of `--brokers`
-as a number (`deployment.broker_count`).
+as a number (`deployment.broker_count`), and the three `*_by_day` fields of `verify.log_view.LogArticle`.
 """
 
 ALIASES = {
@@ -58,6 +58,7 @@ ALIASES = {
     "board_cli.upkeep.republishing:ACCEPT_SECONDS": "board_cli._retired:ACCEPT_SECONDS",
     "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
     "board_cli.upkeep.uploads:bucket_of": "board_cli._retired:bucket_of",
+    "board_cli.verify.log_view:VIEW_TYPES": "board_cli._retired:VIEW_TYPES",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

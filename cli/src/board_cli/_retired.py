@@ -10,6 +10,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.services import ROOT
 from board_cli.upkeep.purging.task import drop_waiting_tasks
 
+VIEW_TYPES = ("article.viewed",)  # `verify` follows `popular.scoring.COUNTS`.
 ROLES_FILE = ROOT / "deploy/compose/roles.yml"
 ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0  # The timeouts for a purge's step that ran in a worker.
 

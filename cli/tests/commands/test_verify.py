@@ -120,3 +120,10 @@ def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_
     faults["article"] = "article: run republish"
     with pytest.raises(CliError, match=r"needs repair\n    article: run republish$"):
         verify._read_intact_log(Layout(tmp_path), print)
+
+
+def test_differences_on_a_growing_log_come_with_the_way_to_stop_the_writing(passes, capsys) -> None:
+    verify._print(Terminal(), passes((5, 3), (6, 2)))
+    assert "writing continues" not in capsys.readouterr().out
+    verify._print(Terminal(), passes(*[(events, 1) for events in range(100)]))
+    assert "writing continues" in capsys.readouterr().out

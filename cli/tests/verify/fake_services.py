@@ -9,6 +9,7 @@ import requests
 from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.verify import LogView
 from board_cli.verify.log_view import ZONE
+from popular import scoring
 
 NOW = datetime.now(ZONE).isoformat()
 
@@ -36,7 +37,9 @@ class FakeBoard(Board):
         self.source = dict.fromkeys(self.views, "projection")
         self.view_lists = {"1": ["3", "2", "1"]}
         shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3"}
+        shown |= {ranked.count_field: 0 for ranked in scoring.COUNTS}
         self.popular = [shown | {"score": 13, "like_count": 2, "comment_count": 1, "view_count": 5}]
+        self.periods = {period: copy.deepcopy(self.popular) for period in scoring.PERIODS}
         self.silent = False
         # Articles that staff have hidden.
         self.hidden: set[str] = set()
@@ -53,7 +56,7 @@ class FakeBoard(Board):
         self._event(view, "article.viewed", "3", 4, view_count=5)
         for number in {comment["article_id"] for comment in self.comments.values()}:
             count = sum(comment["article_id"] == number for comment in self.comments.values())
-            self._event(view, "comment.created", number, count, comment_count=count)
+            self._event(view, "comment.created", number, count, comment_count=count, comment_id="90", writer_id="7")
         return view
 
     @staticmethod
@@ -118,6 +121,8 @@ class FakeBoard(Board):
                     if self.source[article_id] == "projection" and article_id in self.views
                 ]
                 return page(views, query) | {"total": len(views), "pinned": [view for view in views if view["pinned"]]}
+            case "popular", ["popular"] if "period" in query:
+                return {"items": self.periods[query["period"]]}
             case "popular", ["popular"]:
                 today = query["date"] == datetime.now(ZONE).date().isoformat()
                 return {"items": self.popular if today else []}

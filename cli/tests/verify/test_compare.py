@@ -105,6 +105,8 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("popular view count", lambda b: b.popular[0].update(view_count=4), "article 3, view_count: expected 5, found 4"),
     ("popular title", lambda b: b.popular[0].update(title="x"), "article 3, title: expected 'title 3', found 'x'"),
     ("popular extra", lambda b: b.popular.append({"article_id": "1", "score": 1}), "popular, list of"),
+    ("period empty", lambda b: b.periods["7d"].clear(), "list of 7d: expected [('3', 13)], found []"),
+    ("period count", lambda b: b.periods["30d"][0].update(comment_count=4), "30d, article 3, comment_count: expected 1"),
     ("popular empty", lambda b: b.popular.clear(), "expected [('3', 13)], found []"),
     ("lost article", lambda b: b.articles.pop("1"), "article 1 has at least version 1 at its origin"),
     ("lost article, shown", lambda b: b.articles.pop("1"), "read-view shows article 1, which its origin has not"),

@@ -6,7 +6,7 @@ until the end of that day. An event's `subject` is its article's id. Its count i
 """
 
 import json
-from datetime import date
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -23,6 +23,7 @@ from tinykraft.testing import BrokerThread
 from transacting import Transacting
 
 DAY = date(2026, 3, 1)
+CREATED_AT = datetime(2026, 3, 1, tzinfo=UTC)
 # 23:59:59 and 00:00:00 in Seoul.
 LAST_SECOND, NEXT_DAY = "2026-03-01T14:59:59.000Z", "2026-03-01T15:00:00.000Z"
 
@@ -129,11 +130,41 @@ def test_unreachable_broker_is_reported(monkeypatch: pytest.MonkeyPatch) -> None
 def test_popular_list_follows_a_changed_formula(monkeypatch: pytest.MonkeyPatch) -> None:
     view = view_of(created("1"), likes(5, 1), created("2"), comments(1, 1, subject="2"))
     assert view.popular(DAY, 10) == [("1", 15), ("2", 2)]
-    monkeypatch.setattr(scoring, "score", lambda likes, comments, views: comments / 2 - likes)
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, *others: comments / 2 - likes)
     assert view.popular(DAY, 10) == [("2", 0.5)]
 
 
 def test_formula_that_fails_is_named_with_its_counts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scoring, "score", lambda likes, comments, views: likes / views)
-    with pytest.raises(CliError, match=r"5 likes, 0 comments and 0 views: division by zero; correct it in .*scoring\.py"):
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, views, *others: likes / views)
+    with pytest.raises(CliError, match=r"5 likes, 0 comments.* 0 views.*: division by zero; correct it in .*scoring\.py"):
         view_of(created(), likes(5, 1)).popular(DAY, 10)
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_a_period_counts_people_other_than_the_author_on_any_day(step: int) -> None:
+    values = [
+        event("article.created", 1, board_id="7", created_at=CREATED_AT.isoformat(), writer_id="author"),
+        event("article.likes-counted", 2, like_count=2, writer_id="author", liked_by_writer=True),
+        event("article.liked", 3, NEXT_DAY, like_count=3, user_id="ann"),
+        event("comment.deleted", 5, NEXT_DAY, comment_count=3, comment_id="4"),
+    ]
+    for number, writer in enumerate(("author", "ann", "ann", "spammer"), start=1):
+        values.append(event("comment.created", number, comment_count=number, comment_id=str(number), writer_id=writer))
+    view = view_of(*values[::step])
+    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + 2)]
+    assert view.popular_since(CREATED_AT + timedelta(seconds=1), 10) == []
+    view.add(event("article.unliked", 4, NEXT_DAY, like_count=2, user_id="author"))
+    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + 2)]
+
+
+def test_both_rankings_follow_an_added_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    prints = scoring.RankedCount("prints", ("article.printed",), "print_count", "print_version")
+    monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS, prints))
+    monkeypatch.setattr(scoring, "score", lambda *counts: 5 * counts[-1])
+    view = view_of(
+        created(),
+        event("article.printed", 1, print_count=2, print_version=1),
+        event("article.printed", 1, NEXT_DAY, print_count=30, print_version=2),
+    )
+    assert view.popular(DAY, 10) == [("1", 10)]
+    assert view.popular_since(CREATED_AT, 10) == [("1", 150)]

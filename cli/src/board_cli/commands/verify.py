@@ -5,7 +5,7 @@ the file of acknowledged writes ("promises") that `./board load` keeps. The chec
 1. the owning services have every acknowledged write of the ledger
 2. read-view shows the owning services' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the owning services
-4. the popular lists equal those computed from the log, read again from its beginning; only the score's formula is shared
+4. the popular lists equal those computed from the log, read again from its beginning; only `popular.scoring` is shared
 5. the search index has the owning services' articles and comments, and finds them
 6. each member has one notification for every cause (an event that should notify them) in the log, and no others
 7. the storage of uploads has the files of every picture
@@ -18,13 +18,12 @@ import json
 import time
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 
 from rich.progress import Progress
 
 from board_cli.clients.api import Board, NoResponse, Refused
-from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import tokens_of, who_has_left
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import BROKERS, Layout
@@ -32,7 +31,6 @@ from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import read_ledgers
-from board_cli.services import BUILT_IN_GROUPS
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import republishing, uploads
 from board_cli.verify import (
@@ -45,6 +43,7 @@ from board_cli.verify import (
     compare_views,
     read_log,
 )
+from board_cli.verify._catching_up import WRITING_CONTINUES, wait_until_caught_up
 from board_cli.verify.delays import Delayed, is_read_view_complete, notifications_of, wait_for_notifications, wait_for_projections
 from board_cli.verify.log_view import UnreadableLog
 from board_cli.verify.notifications import compare_notifications, people_in
@@ -66,6 +65,7 @@ class Findings:
     log: LogView
     promises: int
     complete: bool = True
+    is_log_growing: bool = False  # The differences may then be only events in flight.
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -113,12 +113,15 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, timeout_seconds: flo
             return first_mismatch
         now = time.monotonic()
         if findings.log.events != event_count:
+            findings.is_log_growing = 0 <= event_count < findings.log.events
             event_count, grew_at, first_mismatch = findings.log.events, now, None
         if findings.differences.texts:
             first_mismatch = first_mismatch or findings
         if first_mismatch is None:
             return findings
-        if now - grew_at > QUIET_SECONDS or now > deadline:
+        if now - grew_at > QUIET_SECONDS:
+            return replace(first_mismatch, is_log_growing=False)
+        if now > deadline:
             return first_mismatch
         time.sleep(POLL_SECONDS)
 
@@ -152,11 +155,7 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         progress.reset(task, description="waiting for the groups")
-        lag_descriptions = wait_for_groups(
-            layout.bootstrap_servers, BUILT_IN_GROUPS, timeout_seconds, lambda text: progress.update(task, description=text)
-        )
-        if lag_descriptions:
-            raise CliError("the groups do not reach the end: " + "; ".join(lag_descriptions))
+        wait_until_caught_up(layout.bootstrap_servers, timeout_seconds, lambda text: progress.update(task, description=text))
         progress.update(task, description="waiting for read-view and search")
         wait_for_projections(board, time.monotonic() + timeout_seconds)
         progress.remove_task(task)
@@ -222,6 +221,8 @@ def _print(terminal: Terminal, findings: Findings) -> None:
         terminal.say(f"  differs: {text}")
     if len(texts) > DIFFERENCES_SHOWN_MAX:
         terminal.say(f"  … and {len(texts) - DIFFERENCES_SHOWN_MAX} more")
-    if any(text.startswith("popular,") for text in texts):
+    if texts and findings.is_log_growing:
+        terminal.say(WRITING_CONTINUES)
+    elif any(text.startswith("popular,") for text in texts):
         terminal.say(f"if you have changed the score, let popular run the new code, and run `{PROGRAM} manage popular rebuild`")
     terminal.say(f"{len(texts)} differences" if texts else "no difference")

@@ -5,9 +5,9 @@ The ledger is the load generator's record of its writes. read-view and popular a
 read-view's header X-Source says whether a response came from its projection or from the owning service.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import takewhile
 
 from rich.progress import Progress
@@ -15,8 +15,8 @@ from rich.progress import Progress
 from board_cli.clients.api import Board, Json, is_emptied
 from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
-from board_cli.verify.delays import EVICTED
-from board_cli.verify.log_view import ZONE, LogView
+from board_cli.verify.delays import EVICTED, Delayed
+from board_cli.verify.log_view import ZONE, LogArticle, LogView
 from board_cli.verify.removals import Removals
 from board_cli.verify.sources import SourceData
 
@@ -173,25 +173,40 @@ def _compare_log(origins: SourceData, log: LogView, differences: Differences) ->
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:
-    """Check that the popular lists of the last days equal those computed from the log."""
-    today = datetime.now(ZONE).date()
-    for days_ago in range(POPULAR_DAYS):
-        day = today - timedelta(days=days_ago)
-        items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
-        scores = [(item["article_id"], item["score"]) for item in items]
-        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), scores)
+    """Check the popular lists of the last days and of the periods against the log. Raises Delayed if one is not final."""
+    from popular import scoring  # noqa: PLC0415 - a mistake in that edited file must break no other command
+
+    count_fields = [ranked.count_field for ranked in scoring.COUNTS]
+
+    def compare_items(what: str, items: list[Json], counts_of: Callable[[LogArticle], Sequence[int]]) -> None:
         for rank, item in enumerate(items, start=1):
             article = log.articles.get(item["article_id"])
             if article is None:  # The comparison of the whole list has already reported this item.
                 continue
-            likes, comments, views = article.first_day_counts()
-            expected = (
-                ("rank", rank),
-                ("board_id", article.board_id),
-                ("title", article.title),
-                ("like_count", likes),
-                ("comment_count", comments),
-                ("view_count", views),
-            )
-            for name, value in expected:
-                differences.expect(f"popular, list of {day}, article {article.article_id}, {name}", value, item.get(name))
+            counts = dict(zip(count_fields, counts_of(article), strict=True))
+            for name, value in {"rank": rank, "board_id": article.board_id, "title": article.title, **counts}.items():
+                differences.expect(f"{what}, article {article.article_id}, {name}", value, item.get(name))
+
+    today = datetime.now(ZONE).date()
+    for days_ago in range(POPULAR_DAYS):
+        day = today - timedelta(days=days_ago)
+        items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
+        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), _scores(items))
+        compare_items(f"popular, list of {day}", items, LogArticle.first_day_counts)
+
+    for period, length in scoring.PERIODS.items():
+        asked_at = datetime.now(UTC)
+        ranking = board.call("popular", "GET", "popular", None, period=period).json()
+        answered_at = datetime.now(UTC)
+        if ranking.get("may_be_stale"):
+            raise Delayed(f"popular's list of {period} is not up to date yet")
+        scores = _scores(ranking["items"])
+        expected = log.popular_since(asked_at - length, POPULAR_SIZE)
+        if expected != scores:  # An article may have become too old during the request.
+            expected = log.popular_since(answered_at - length, POPULAR_SIZE)
+        differences.expect(f"popular, list of {period}", expected, scores)
+        compare_items(f"popular, list of {period}", ranking["items"], LogArticle.present_counts)
+
+
+def _scores(items: list[Json]) -> list[tuple[str, float]]:
+    return [(item["article_id"], item["score"]) for item in items]

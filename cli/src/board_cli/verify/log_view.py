@@ -3,10 +3,10 @@
 import json
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime
-from typing import Any
+from datetime import UTC, date, datetime
+from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
@@ -16,8 +16,12 @@ from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import TOPICS
+from board_cli.verify._people import People
 from board_cli.verify.causes import Causes, is_imported
 from board_cli.verify.completeness import MARKS, Completeness
+
+if TYPE_CHECKING:
+    from popular.scoring import RankedCount
 
 TIMEOUT_SECONDS = 30.0
 BATCH = 1000
@@ -31,7 +35,6 @@ GONE_TYPES = ("article.deleted", "article.hidden")
 ARTICLE_TYPES = ("article.created", "article.updated", *GONE_TYPES)
 LIKE_TYPES = ("article.liked", "article.unliked", "article.likes-counted")
 COMMENT_TYPES = ("comment.created", "comment.updated", "comment.deleted", "comment.counted")
-VIEW_TYPES = ("article.viewed",)
 
 
 @dataclass
@@ -57,29 +60,44 @@ class LogArticle:
     likes_by_day: dict[date, Count] = field(default_factory=dict)
     comments_by_day: dict[date, Count] = field(default_factory=dict)
     views_by_day: dict[date, Count] = field(default_factory=dict)
+    created_at: datetime | None = None
+    writer_id: str | None = None
+    people: People = field(default_factory=People)
+    daily_counts: dict[str, dict[date, Count]] = field(init=False)  # By the name of each ranked count.
 
-    def first_day_counts(self) -> tuple[int, int, int]:
-        """Likes, comments and views as they were at the end of the day of its creation."""
-        if self.created_day is None:
-            return 0, 0, 0
-        likes, comments, views = (
-            self._at_end_of(days, self.created_day) for days in (self.likes_by_day, self.comments_by_day, self.views_by_day)
-        )
-        return likes, comments, views
+    def __post_init__(self) -> None:
+        # Released programs read these three through the fields above. Any other count is added with its first event.
+        self.daily_counts = {"likes": self.likes_by_day, "comments": self.comments_by_day, "views": self.views_by_day}
 
-    def score(self) -> float:
-        """Return the score by which the list of popular articles ranks it, from the counts of the article's first day."""
-        # Imported here, so that a mistake in an edited formula breaks no other command that uses this module.
-        from popular import scoring  # noqa: PLC0415
+    def first_day_counts(self) -> tuple[int, ...]:
+        """Return the ranked counts as they were at the end of the day of its creation."""
+        return tuple(self._totals(self.created_day or date.min).values())
+
+    def present_counts(self) -> tuple[int, ...]:
+        """Return the ranked counts as they are now. Likes and comments count different people other than the author."""
+        counts = self._totals(date.max)
+        own_likes = int(self.writer_id in self.people.likers())
+        counts["likes"] = max(0, self.likes.count - own_likes)
+        counts["comments"] = len(self.people.commenters() - {self.writer_id})
+        return tuple(counts[ranked.name] for ranked in _ranked_counts())
+
+    def score(self, counts: Sequence[int] | None = None) -> float:
+        """Return the article's score for these counts, by default those of its first day."""
+        from popular import scoring  # noqa: PLC0415 - see `_ranked_counts`
 
         if is_imported(self.article_id):
             return 0
-        likes, comments, views = self.first_day_counts()
+        if counts is None:
+            counts = self.first_day_counts()
         try:
-            return scoring.score(likes, comments, views)
-        except (ArithmeticError, ValueError) as error:
-            counts = f"{likes} likes, {comments} comments and {views} views"
-            raise CliError(f"the popular score fails for {counts}: {error}; correct it in {scoring.__file__}") from error
+            return scoring.score(*counts)
+        except (ArithmeticError, TypeError, ValueError) as error:
+            *others, last = (f"{count} {ranked.name}" for ranked, count in zip(scoring.COUNTS, counts, strict=True))
+            named = f"{', '.join(others)} and {last}"
+            raise CliError(f"the popular score fails for {named}: {error}; correct it in {scoring.__file__}") from error
+
+    def _totals(self, last: date) -> dict[str, int]:
+        return {ranked.name: self._at_end_of(self.daily_counts.get(ranked.name, {}), last) for ranked in _ranked_counts()}
 
     @staticmethod
     def _at_end_of(counts: dict[date, Count], last: date) -> int:
@@ -105,50 +123,79 @@ class LogView:
     def add(self, value: bytes | None, partition: tuple[str, int] | None = None) -> None:
         """Apply one record. Unknown event types are ignored, and a malformed event only counts as `unreadable`."""
         self.events += 1
+        ranked_counts = _ranked_counts()
         try:
             event = json.loads(value or b"")
             if event["type"] in MARKS and partition is not None:  # A marker of a republish, in which a service resends its state.
                 self.partitions[partition].take(event)
             else:
-                self._apply(event)
+                self._apply(event, ranked_counts)
                 self.causes.take(event)
         except (ValueError, KeyError, TypeError, AttributeError):
             self.unreadable += 1
 
-    def _apply(self, event: dict[str, Any]) -> None:
+    def _apply(self, event: dict[str, Any], ranked_counts: Sequence["RankedCount"]) -> None:
         kind = event["type"]
-        if kind not in ARTICLE_TYPES + LIKE_TYPES + COMMENT_TYPES + VIEW_TYPES:
+        carried = [ranked for ranked in ranked_counts if kind in ranked.events]
+        if not carried and kind not in ARTICLE_TYPES + LIKE_TYPES + COMMENT_TYPES:
             return
         # Parse everything first, so that a malformed event changes nothing. Events carry running totals, not increments.
         data, day = event["data"], _day(event["time"])
         version, article_id = int(event["aggregateversion"]), str(event["subject"])
+        totals = {
+            ranked.name: Count(int(data.get(ranked.version_field, version)), int(data[ranked.count_field]))
+            for ranked in carried
+            if ranked.count_field in data  # An optional field is missing from older events.
+        }
         if kind in LIKE_TYPES:
             count = int(data["like_count"])
-            article = self._article(article_id)
-            article.likes.take_newer(version, count)
-            article.likes_by_day.setdefault(day, Count()).take_newer(version, count)
+            self._article(article_id).likes.take_newer(version, count)
         elif kind in COMMENT_TYPES:
             count = int(data["comment_count"])
-            article = self._article(article_id)
-            article.comments.take_newer(version, count)
-            article.comments_by_day.setdefault(day, Count()).take_newer(version, count)
-        elif kind in VIEW_TYPES:
-            count = int(data["view_count"])
-            self._article(article_id).views_by_day.setdefault(day, Count()).take_newer(version, count)
-        else:
-            board_id, title, created_day = data["board_id"], data.get("title", ""), _day(data["created_at"])
-            article = self._article(article_id)
-            if version > article.version:
-                article.version, article.board_id, article.title, article.created_day = version, board_id, title, created_day
-                article.deleted = kind in GONE_TYPES
+            self._article(article_id).comments.take_newer(version, count)
+        elif kind in ARTICLE_TYPES:
+            self._take_content(article_id, version, data, deleted=kind in GONE_TYPES)
+        article = self._article(article_id)
+        article.people.take(kind, version, data)
+        for name, total in totals.items():
+            days = article.daily_counts.setdefault(name, {})
+            days.setdefault(day, Count()).take_newer(total.version, total.count)
+
+    def _take_content(self, article_id: str, version: int, data: dict[str, Any], *, deleted: bool) -> None:
+        board_id = data["board_id"]
+        created_at = datetime.fromisoformat(data["created_at"]).astimezone(UTC)
+        article = self._article(article_id)
+        if version > article.version:
+            article.version, article.deleted = version, deleted
+            article.board_id, article.title, article.writer_id = board_id, data.get("title", ""), data.get("writer_id")
+            article.created_at, article.created_day = created_at, _day(data["created_at"])
 
     def _article(self, article_id: str) -> LogArticle:
-        return self.articles.setdefault(article_id, LogArticle(article_id))
+        if article_id not in self.articles:
+            self.articles[article_id] = LogArticle(article_id)
+        return self.articles[article_id]
 
     def popular(self, day: date, size: int) -> list[tuple[str, float]]:
         """Return the article ids and scores of the day's list, best first. In a tie the newer id comes first."""
-        scores = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
-        return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]
+        articles = (article for article in self.articles.values() if article.created_day == day)
+        return _best(articles, LogArticle.first_day_counts, size)
+
+    def popular_since(self, start: datetime, size: int) -> list[tuple[str, float]]:
+        """Return the list of the period that began at `start`, in the form of `popular`."""
+        articles = (article for article in self.articles.values() if article.created_at and article.created_at >= start)
+        return _best(articles, LogArticle.present_counts, size)
+
+
+def _best(articles: Iterable[LogArticle], counts_of: Callable[[LogArticle], Sequence[int]], size: int) -> list[tuple[str, float]]:
+    scores = [(article.score(counts_of(article)), int(article.article_id)) for article in articles if not article.deleted]
+    return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]
+
+
+def _ranked_counts() -> Sequence["RankedCount"]:
+    # Learners edit that file. It is imported here, so that a mistake in it breaks no command that only imports this module.
+    from popular import scoring  # noqa: PLC0415
+
+    return scoring.COUNTS
 
 
 def _day(time: str) -> date:

@@ -1,0 +1,38 @@
+"""Waits for the consumer groups before `board verify` compares, and tells a stuck group from a log that keeps growing."""
+
+from collections.abc import Callable, Sequence
+
+from tinykraft_cluster.values import Position
+
+from board_cli.clients.groups import BrokerSilent, group_positions, wait_for_groups, what_is_behind
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.services import BUILT_IN_GROUPS
+
+WRITING_CONTINUES = (
+    "writing continues, and only a quiet board can be compared: press Stop traffic in the console, "
+    f"end `{PROGRAM} load` with Ctrl-C, or wait until nobody uses the board; then verify again"
+)
+
+
+def wait_until_caught_up(servers: str, timeout_seconds: float, show: Callable[[str], object]) -> None:
+    """Wait until the board's groups have no lag. Raises CliError with the cause if they still have some at the timeout."""
+    try:
+        before = group_positions(servers)
+    except BrokerSilent:  # The wait below is more patient with a broker that restarts.
+        before = []
+    lag_descriptions = wait_for_groups(servers, BUILT_IN_GROUPS, timeout_seconds, show)
+    if lag_descriptions:
+        raise CliError(describe_failure(before, group_positions(servers), lag_descriptions))
+
+
+def describe_failure(before: Sequence[Position], after: Sequence[Position], lag_descriptions: list[str]) -> str:
+    """Say why lag remains. While the log grows, only a group that has committed nothing during the wait is blamed."""
+    earlier = {(row.group, row.topic, row.partition): row for row in before}
+    pairs = [(earlier.get((row.group, row.topic, row.partition), row), row) for row in after if row.group in BUILT_IN_GROUPS]
+    has_grown = any(old.log_end != new.log_end for old, new in pairs)
+    if not has_grown:
+        return "the groups do not reach the end: " + "; ".join(lag_descriptions)
+    moving_groups = {new.group for old, new in pairs if old.committed != new.committed}
+    stuck = what_is_behind(after, [group for group in BUILT_IN_GROUPS if group not in moving_groups])
+    return "\n    ".join([WRITING_CONTINUES, *stuck])
