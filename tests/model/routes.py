@@ -111,6 +111,8 @@ class PostList:
     has_titles: bool = True
     # Only today's posts with points have to be there.
     is_ranking: bool = False
+    # The ranking of a period gives no points for the writer's own likes and comments.
+    counts_writer: bool = True
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
@@ -119,7 +121,11 @@ class PostList:
 
     def required(self, visit: Visit) -> list[Post]:
         posts = self.allowed(visit)
-        return [post for post in posts if not self.is_ranking or (post.day == today() and (post.likes or post.shown_comments))]
+        return [post for post in posts if not self.is_ranking or (post.day == today() and self._has_points(post))]
+
+    def _has_points(self, post: Post) -> bool:
+        people = post.likes | {comment.writer for comment in post.shown_comments}
+        return bool(people if self.counts_writer else people - {post.writer})
 
 
 def _on_the_board(visit: Visit, post: Post) -> bool:
@@ -139,7 +145,7 @@ LISTS = {
     "web /?sort=active": PostList(leaves_out_blocked=True),
     "web /b/{slug}": PostList(_on_the_board, leaves_out_blocked=True),
     "web /u/{name}": PostList(_on_the_writers_page, leaves_out_blocked=True),
-    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True),
+    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True, counts_writer=False),
     "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /v1/home": PostList(leaves_out_blocked=True),
     "web /feed.atom": PostList(),

@@ -334,7 +334,13 @@ class BoardServices:
             for rank, article in enumerate(best, 1)
             if article["like_count"] or article["comment_count"]
         ]
-        return {"date": "2026-12-17", "items": items, "weights": {"like": 3, "comment": 2, "view": 1}}
+        weights = {"like": 3, "comment": 2, "view": 1}
+        for item in items:
+            item["explanation"] = [
+                {"name": f"{name}s", "count": item[f"{name}_count"], "weight": weight, "points": weight * item[f"{name}_count"]}
+                for name, weight in weights.items()
+            ]
+        return {"date": "2026-12-17", "items": items, "weights": weights}
 
     def _shown(self, article: Json) -> Json:
         state = self.projected

@@ -124,6 +124,7 @@ def test_pages_after_the_tenth_use_a_cursor(guest: Any, services: BoardServices)
         "/b/free?sort=x",
         "/popular/2020-01-01",
         "/popular/x",
+        "/popular?period=1y",
         "/x",
     ],
 )
@@ -144,23 +145,38 @@ def test_guessable_urls_redirect_to_the_right_page(path: str, location: str, gue
 
 
 @pytest.mark.parametrize(
-    ("score", "weights", "points", "rule"),
+    ("terms", "points", "rule"),
     [
-        (3000, {"like": 1000, "comment": 2, "view": 1}, "3,000점 = 3000+0+0", "좋아요 × 1000 + 댓글 × 2 + 조회 × 1"),
-        (3 * 0.1, {"like": 0.1, "comment": 2, "view": 0}, "0.30점 = 0.3+0+0", "좋아요 × 0.1 + 댓글 × 2 + 조회 × 0"),
-        (3**0.5, None, "1.73점", "좋아요, 댓글, 조회로 계산"),
+        ([("likes", 3, 1000, 3000), ("views", 0, 1, 0)], "3,000점 = 3000+0 (좋아요 3, 조회 0)", "좋아요 (×1000) + 조회 (×1)"),
+        ([("likes", 3, 0.1, 3 * 0.1), ("views", 0, 0, 0)], "0.30점 = 0.3+0", "좋아요 (×0.1) + 조회 (×0)"),
+        ([("likes", 0, 3, 0), ("shares", 30, 5, 150)], "150점 = 0+150 (좋아요 0, shares 30)", "shares (×5)"),
+        ([("likes", 1, None, 1 / 3), ("views", 1, None, 1 / 3)], "0.67점 = 0.33+0.34", "좋아요 + 조회"),
+        ([("base", None, None, 10), ("views", 4, None, -2)], "8점 = 10-2 (기본 점수, 조회 4)", "기본 점수 + 조회"),
     ],
 )
 def test_popular_explains_a_changed_score(
-    score: float, weights: Any, points: str, rule: str, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+    terms: Any, points: str, rule: str, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     services.article(like_count=3, like_version=3)
     (item,) = services._popular()["items"]
-    monkeypatch.setattr(services, "_popular", lambda: {"items": [item | {"score": score}], "weights": weights})
+    item["explanation"] = [dict(zip(("name", "count", "weight", "points"), term, strict=True)) for term in terms]
+    item["score"] = sum(term["points"] for term in item["explanation"])
+    monkeypatch.setattr(services, "_popular", lambda: {"items": [item]})
     text = guest.get("/popular").text
     assert points in text
     assert rule in text
-    assert ("점 =" in text) == (weights is not None)
+
+
+@pytest.mark.parametrize(("empty", "label"), [((), "24시간"), (("24h",), "7일"), (("24h", "7d"), "30일")])
+def test_an_empty_period_falls_back_unless_it_was_chosen(
+    empty: tuple[str, ...], label: str, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services.article(title="Liked", like_count=3, like_version=3)
+    answer = services.answer
+    monkeypatch.setattr(services, "answer", lambda asked: {"items": []} if asked.query.get("period") in empty else answer(asked))
+    assert f" · {label}</h2>" in guest.get("/").html
+    assert re.search(rf'aria-current="page">\s*{label}', guest.get("/popular").html)
+    assert titles(guest.get("/popular?period=24h").html) == ([] if empty else ["Liked"])
 
 
 def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardServices) -> None:
@@ -168,8 +184,10 @@ def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardSe
     services.comment(article["id"])
     page = guest.get("/popular")
     assert "11점 = 9+2+0" in page.text  # 11 points: 9 for the likes, 2 for the comment, 0 for views
-    days = re.findall(r'href="(/popular/[\d-]+)"', page.html)
-    assert len(days) == 6  # The seventh day is the open page.
+    day_link = re.compile(r'href="(/popular/[\d-]+)"')
+    (today,) = day_link.findall(page.html)
+    days = set(day_link.findall(guest.get(today).html))
+    assert len(days) == 7
     assert all(guest.get(day).status == 200 for day in days)
 
 

@@ -44,7 +44,7 @@ def test_cached_times_follow_a_change_of_the_zone(
     assert staff.post("/mod/site", "/rules", site_name="Hikers", zone="America/Los_Angeles").status == 303
     assert times() == {"2026-07-07T20:00:00-07:00"}
     # In Los Angeles it is still the 9th. The popular service has no list for the 3rd any more.
-    assert staff.get("/popular/2026-07-03").status == 404 and "/popular/2026-07-09" in staff.get("/popular").html
+    assert staff.get("/popular/2026-07-03").status == 404 and "/popular/2026-07-09" in staff.get("/popular/2026-07-10").html
 
 
 @pytest.mark.full
@@ -53,7 +53,8 @@ def test_the_zone_changes_only_by_a_valid_choice(staff: Visitor) -> None:
     assert staff.post("/mod/site", "/rules", zone="../../etc/passwd").status == 422
     assert staff.post("/mod/site", "/rules", content="Be kind").status == 303
     assert 'value="Asia/Calcutta" selected' in staff.get("/mod/settings").html
-    assert "A day begins at midnight in Asia/Seoul." in staff.get("/popular").text
+    (today,) = re.findall(r'href="(/popular/[\d-]+)"', staff.get("/popular").html)
+    assert "A day begins at midnight in Asia/Seoul." in staff.get(today).text
 
 
 @pytest.mark.full

@@ -64,6 +64,12 @@ def popular_list(day: date | None) -> PopularList:
     return ranking
 
 
+def popular_in(period: str) -> PopularList:
+    """Return the popular posts of a period, such as "7d"."""
+    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"period": period}).body
+    return ranking
+
+
 def search(query: Json) -> SearchPage:
     page: SearchPage = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
     return page

@@ -122,6 +122,15 @@ class NewCommentCounts(TypedDict):
     has_more: bool
 
 
+class ScoreTerm(TypedDict):
+    """The points that one count, such as the likes, adds to a score."""
+
+    name: str
+    count: int | None  # None for the points that every post gets.
+    weight: float | None  # None if the score is not a weighted sum.
+    points: float
+
+
 class PopularArticle(AddedByPages):
     rank: int
     article_id: str
@@ -132,7 +141,9 @@ class PopularArticle(AddedByPages):
     like_count: int
     comment_count: int
     view_count: int
+    explanation: NotRequired[list[ScoreTerm]]  # An older service does not send it.
     sum: NotRequired[str]  # The view adds the score's terms, such as "6+2+40".
+    counts: NotRequired[list[str]]  # It also adds what each term is for, such as "likes 2".
 
 
 class ScoreWeights(TypedDict):

@@ -1,4 +1,4 @@
-"""Views for lists: the home page, a board, a user's posts and comments, and the popular posts of a day.
+"""Views for lists: the home page, a board, a user's posts and comments, and the popular posts of a period or a day.
 
 Lists come from the read-view service, which lags behind writes. `OwnWrites` adds the visitor's recent changes from the session.
 The module `board` is the client of the other services, which call a post an "article". `part` starts one of its requests in a
@@ -25,9 +25,10 @@ from board_web.accounts.models import User
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
-from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList, ScoreWeights
+from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList
 from board_web.members.visibility import is_visible
 from board_web.moderation.blocks import ids_blocked_by
+from board_web.pages import _points
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_views
@@ -50,6 +51,7 @@ HOME_SORTS = {sort: SORTS[sort] for sort in (board.NEWEST, "active")}
 PERSON_ROWS = 20
 HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
+_PERIODS = {"24h": _("24 hours"), "7d": _("7 days"), "30d": _("30 days")}  # Those of the popular service, shortest first.
 NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 
 
@@ -64,12 +66,12 @@ def home(request: HttpRequest) -> HttpResponse:
     is_first = cursor is None and below == ID_MAX  # Only the first page has popular and pinned posts.
     blocked = ids_blocked_by(user_of(request))
     size = HOME_NEWEST_MAX if sort == board.NEWEST and (blocked or below != ID_MAX) else HOME_NEWEST
-    popular_future = part(board.popular) if is_first else None
     drills_id = _drills_id()
+    popular_future = part(lambda: _first_ranking(list(_PERIODS), blocked, drills_id)) if is_first else None
     newest_future = part(lambda: _page_outside(drills_id, size, sort, cursor))
-    popular = part_or_none(popular_future) if popular_future is not None else []
+    ranking = part_or_none(popular_future) if popular_future is not None else None
     newest = part_or_none(newest_future)
-    popular = _outside(drills_id, _without(blocked, popular))[:HOME_POPULAR] if popular is not None else None
+    popular = ranking.items[:HOME_POPULAR] if ranking is not None else None
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
         sort = newest["sort"]  # While read-view is down, the order is newest first, whatever was requested.
@@ -87,6 +89,7 @@ def home(request: HttpRequest) -> HttpResponse:
         "sort": sort,
         "older": older,
         "popular": popular,
+        "ranking": ranking,
         "drills_id": drills_id,
         "blocked": blocked,
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
@@ -110,7 +113,7 @@ class HomeLists:
 
 
 def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> HomeLists:
-    """Return what `home` shows, for a client without a session. Raises Unavailable if no service can list the posts."""
+    """Return what `home` shows, but with today's popular posts. Raises Unavailable if no service can list the posts."""
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
     popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
@@ -346,34 +349,70 @@ def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: Use
         item["board"] = board.boards.by_id(item["board_id"])
 
 
+@dataclass(frozen=True)
+class _Ranking:
+    period: str
+    items: list[PopularArticle]
+
+    @property
+    def label(self) -> str:
+        return str(_PERIODS[self.period])
+
+
+def _first_ranking(periods: Sequence[str], blocked: frozenset[str], drills_id: str | None = None) -> _Ranking:
+    """Return the ranking of the first period that has posts for this visitor, or else the empty one of the last period."""
+    for period in periods:
+        items = _without(blocked, board.popular_in(period)["items"])
+        items = _outside(drills_id, items)
+        if items:
+            return _Ranking(period, items)
+    return _Ranking(periods[-1], [])
+
+
 @require_safe
 @cached_for_guests
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
+    """Show the popular posts of a day or of `?period`. The default is the shortest period that has any."""
     today = day_of(timezone.now())  # The popular service counts days in BOARD_ZONE, which may not be the site's zone.
-    try:
-        chosen_day = today if day is None else date.fromisoformat(day)
-    except ValueError as error:
-        raise Http404 from error
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
-    if chosen_day not in days:
-        raise Http404
-    ranking = board.popular_list(chosen_day)
-    items = _without(ids_blocked_by(user_of(request)), ranking["items"])
+    blocked = ids_blocked_by(user_of(request))
+    chosen_day, ranking = None, None
+    if day is None:
+        ranking = _first_ranking(_requested_periods(request), blocked)
+        items = ranking.items
+    else:
+        chosen_day = _parse_day(day, days)
+        items = _without(blocked, board.popular(chosen_day))
     _add_names_and_boards(items)
-    weights = ranking.get("weights")
-    if weights is not None:
-        for item in items:
-            item["sum"] = _terms_of_score(item, weights)
-    context = {"items": items, "weights": weights, "days": days, "shown": chosen_day, "today": today, "zone": settings.BOARD_ZONE}
+    for item in items:
+        _points.add_explanation(item)
+    context = {
+        "items": items,
+        "formula": _points.formula(items[0]) if items else "",
+        "periods": _PERIODS,
+        "ranking": ranking,
+        "days": days,
+        "shown": chosen_day,
+        "today": today,
+        "zone": settings.BOARD_ZONE,
+    }
     return render(request, "pages/popular.html", context)
 
 
-def _terms_of_score(item: PopularArticle, weights: ScoreWeights) -> str:
-    """Show how the score adds up, such as "6+2+40"."""
-    terms = (
-        weights["like"] * item["like_count"],
-        weights["comment"] * item["comment_count"],
-        weights["view"] * item["view_count"],
-    )
-    signed_terms = "".join(f"{round(term, 2):+}" for term in terms)
-    return signed_terms.removeprefix("+")
+def _requested_periods(request: HttpRequest) -> list[str]:
+    period = request.GET.get("period")
+    if period is None:
+        return list(_PERIODS)
+    if period not in _PERIODS:
+        raise Http404
+    return [period]
+
+
+def _parse_day(text: str, allowed: list[date]) -> date:
+    try:
+        day = date.fromisoformat(text)
+    except ValueError as error:
+        raise Http404 from error
+    if day not in allowed:
+        raise Http404
+    return day
