@@ -52,4 +52,4 @@ def viewed(document: Document, event: Envelope[article.Views]) -> Document:
 
 
 # After each handler, `change` computes the article's score in the ranking of its day. Raise SHAPE when you add a handler.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change)
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, group=group)

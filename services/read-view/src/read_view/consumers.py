@@ -98,4 +98,4 @@ def _describe(event: Envelope) -> dict[str, str]:
 # After each handler, `change` computes the document's places in the lists, and `live_update` the message for open pages.
 # The text is stored apart, under a key of its own. Raise SHAPE when you add a handler, and merge its part in
 # `projection.take_responses` too, because the periodic comparison removes what the owning services' responses do not imply.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update, describe=_describe)
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update, describe=_describe, group=group)

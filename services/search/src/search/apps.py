@@ -1,9 +1,11 @@
 """The Django app of the search service. The worker process and `manage.py purge` find their hooks in its attributes."""
 
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from django.core import checks
 from servicekit.app_config import ServiceConfig
+from servicekit.checks import TAG
 
 if TYPE_CHECKING:
     from servicekit.consuming import GroupConsumer
@@ -21,7 +23,21 @@ def forget_words(began: datetime) -> None:
     erasing.forget_words(began)
 
 
+def _check_group(**_: Any) -> list[checks.CheckMessage]:
+    from search.consumers import group
+    from search.tables import TOPICS
+
+    messages = group.check()
+    if set(group.topics) != set(TOPICS):
+        text = f"The group {group.name!r} reads {group.topics}, but the index stores offsets for {TOPICS}."
+        messages.append(checks.Error(text, "Make TOPICS in tables.py the same, and rebuild the index.", id="search.E001"))
+    return messages
+
+
 class SearchConfig(ServiceConfig):
     name = "search"
     worker_components = (make_consumer,)  # Factories of what the background worker runs.
     after_purge = (forget_words,)  # Runs after a purge, which erases deleted texts from disk.
+
+    def ready(self) -> None:
+        checks.register(_check_group, TAG)

@@ -6,6 +6,9 @@ This module does not import the Kafka client, so that processes that only read a
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from django.conf import settings
+from django.core import checks
+
 from servicekit.envelope import Envelope, EventType
 
 Data = TypeVar("Data")
@@ -19,6 +22,7 @@ class ConsumerGroup:
     """The handlers of a consumer group that keeps a projection. (For rows of Django models, `servicekit.inbox` has `InboxGroup`.)
 
     A handler takes the state that it changes, such as a document, and the event. Events of types without a handler are skipped.
+    Pass the group to a `DocumentProjection` as `group`, and the worker joins under this name and subscribes to these topics.
     """
 
     def __init__(self, name: str, topics: Sequence[str]) -> None:
@@ -42,6 +46,14 @@ class ConsumerGroup:
             return handler
 
         return register
+
+    def check(self) -> list[checks.CheckMessage]:
+        """Return the messages of Django's system check: a warning if the setting GROUP names another group."""
+        if settings.GROUP in ("", self.name):
+            return []
+        text = f"The consumer joins the declared group {self.name!r}, but the setting GROUP is {settings.GROUP!r}."
+        hint = "Give both the same name, for example with ConsumerGroup(settings.GROUP, ...)."
+        return [checks.Warning(text, hint, id="servicekit.W004")]
 
 
 def require_topic(group_name: str, topics: Sequence[str], event_type: object) -> None:

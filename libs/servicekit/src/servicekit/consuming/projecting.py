@@ -11,6 +11,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
+from servicekit.consuming.groups import ConsumerGroup
 from servicekit.consuming.positions import Partition, Step
 from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, connect, replace_document
 from servicekit.envelope import KINDS, Envelope
@@ -27,7 +28,8 @@ class DocumentProjection:
       handler, whose events have been skipped so far. The worker then rebuilds the projection.
     - `handlers` maps each event type to a function that takes the subject's document and the event, and returns the new document.
       It must not modify its argument, and may be called more than once for an event. The types must be described in
-      `servicekit.envelope.KINDS`, which also determines the topics to read.
+      `servicekit.envelope.KINDS`.
+    - `group` gives the consumer its name and its topics. Without it, they are the setting GROUP and the handlers' topics.
     - `change` wraps a document in a `Change`, which adds its score in each sorted index that lists it.
     - `apart` names large fields that are stored under keys of their own. `tell` builds the update that live pages are sent.
     - `describe` returns what that update says about the event that caused it, in its field `event`.
@@ -39,16 +41,23 @@ class DocumentProjection:
     apart: tuple[str, ...] = ()
     tell: Tell | None = None
     describe: Callable[[Envelope], Mapping[str, str]] | None = None
+    group: ConsumerGroup | None = None
+
+    @property
+    def group_name(self) -> str:
+        return str(settings.GROUP) if self.group is None else self.group.name
 
     @property
     def topics(self) -> list[str]:
+        if self.group is not None:
+            return sorted(set(self.group.topics))
         return sorted({KINDS[event_type].topic for event_type in self.handlers})
 
     @property
     def partitions(self) -> list[Partition]:
-        return sorted(
-            {(KINDS[event_type].topic, number) for event_type in self.handlers for number in range(KINDS[event_type].partitions)}
-        )
+        topics = self.topics
+        kinds = [kind for kind in KINDS.values() if kind.topic in topics]
+        return sorted({(kind.topic, number) for kind in kinds for number in range(kind.partitions)})
 
     def into(self, store: ProjectionStore) -> "Projecting":
         """Bind this description to a store, and return what a consumer can apply events to."""

@@ -198,4 +198,4 @@ class GroupConsumer:
 
 def make_consumer() -> GroupConsumer:
     projection = configured_projection()
-    return GroupConsumer(bootstrap_servers(), settings.GROUP, projection.topics, projection.into(live_store()))
+    return GroupConsumer(bootstrap_servers(), projection.group_name, projection.topics, projection.into(live_store()))

@@ -88,5 +88,6 @@ def _problem_of(name: str, partitions: int, topic: Topic | None) -> str | None:
 
 
 def make_topic_watch() -> TopicWatch:
-    topics = Topics(settings.KAFKA_BOOTSTRAP_SERVERS, f"{settings.GROUP}-topics")
-    return TopicWatch(topics, configured_projection().partitions, live_store())
+    projection = configured_projection()
+    topics = Topics(settings.KAFKA_BOOTSTRAP_SERVERS, f"{projection.group_name}-topics")
+    return TopicWatch(topics, projection.partitions, live_store())
