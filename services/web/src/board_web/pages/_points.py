@@ -3,17 +3,12 @@
 from decimal import ROUND_HALF_UP, Decimal
 from itertools import accumulate, pairwise
 
-from django.utils.translation import pgettext_lazy
+from django.utils.translation import gettext_lazy as _
 
 from board_web.clients.schemas import PopularArticle, ScoreTerm
 
 # A count without a translation is shown by its name.
-_LABELS = {
-    "base": pgettext_lazy("ranking", "base points"),
-    "likes": pgettext_lazy("ranking", "likes"),
-    "comments": pgettext_lazy("ranking", "comments"),
-    "views": pgettext_lazy("ranking", "views"),
-}
+_LABELS = {"base": _("Base points"), "likes": _("Likes"), "comments": _("Comments"), "views": _("Views")}
 
 
 def add_explanation(item: PopularArticle) -> None:
@@ -30,7 +25,7 @@ def formula(item: PopularArticle) -> str:
 
 
 def _label(term: ScoreTerm) -> str:
-    return str(_LABELS.get(term["name"], term["name"]))
+    return str(_LABELS.get(term["name"], term["name"])).lower()
 
 
 def _sum(terms: list[ScoreTerm], score: float) -> str:
