@@ -6,9 +6,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler
-from typing import Any
+from typing import Any, get_type_hints
 from urllib.parse import parse_qs, urlsplit
 
+from board_events.fields import PostSummary
 from board_rules.excerpts import excerpt
 from event_histories import History
 from local_http import LocalHTTPServer
@@ -123,7 +124,9 @@ class FakeOwners:
 def article_state(history: History) -> dict[str, Any]:
     """An item of /v1/articles/states."""
     content = [event.data for event in history.article_events if "title" in event.data][-1]
-    counts = {"like_count": history.like_count, "like_version": history.like_version}
+    # A count that was added to `PostSummary` is 0, because no history changes it.
+    counts = {name: 0 for name, hint in get_type_hints(PostSummary).items() if hint is int and name not in content}
+    counts |= {"like_count": history.like_count, "like_version": history.like_version}
     counts |= {"locked": history.locked, "pinned": history.pinned, "moderation_version": history.moderation_version}
     return {"id": history.article_id, **{name: value for name, value in content.items() if name != "article_id"}, **counts}
 

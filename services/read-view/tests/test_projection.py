@@ -181,6 +181,7 @@ def test_live_update_has_the_articles_counts_and_flags() -> None:
     found = document([history.create(), liked, history.comment()])
     summary = projection.summary("100", found, None)
     assert projection.live_update(found) == {
+        **projection.counts(found),  # With any added count. The released ones are required below.
         "is_deleted": False,
         **{name: summary[name] for name in ("writer_id", "locked", "pinned", "moderation_version")},
         **{
