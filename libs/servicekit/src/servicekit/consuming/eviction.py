@@ -109,6 +109,7 @@ class EvictingStore(ProjectionStore):
             for aggregate_id, document_keys, text, document in zip(aggregate_ids, keys, texts, reads.parse(texts), strict=True):
                 if document is not None and can_go(document):
                     document_keys.append(f"{prefix}:{generation.key('event', kind, aggregate_id)}")  # Its last event's offset.
+                    document_keys.append(self._entries_key(generation, kind, aggregate_id))
                     # Replacing the document with an empty one yields the names of all indexes that list it.
                     indexes = [f"{prefix}:index:{index}" for index in replace_document(change, document, {}).places]
                     documents.append({"keys": document_keys, "text": text, "indexes": indexes, "member": _member(aggregate_id)})

@@ -3,7 +3,7 @@
 This module does not import the Kafka client, so that processes that only read a projection need not load it.
 """
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from django.apps import apps
@@ -31,6 +31,9 @@ class DocumentProjection:
     - `change` wraps a document in a `Change`, which adds its score in each sorted index that lists it.
     - `apart` names large fields that are stored under keys of their own. `tell` builds the update that live pages are sent.
     - `describe` returns what that update says about the event that caused it, in its field `event`.
+    - `entry_keys` is for state that grows, such as a row for each comment. Keep that in the dict `document["entries"]`, beside
+      at least one other part, and name here the keys that an event's handler reads or writes. Only those are loaded. The function
+      is called again once they are, so one entry can lead to another.
     """
 
     shape: int
@@ -39,6 +42,7 @@ class DocumentProjection:
     apart: tuple[str, ...] = ()
     tell: Tell | None = None
     describe: Callable[[Envelope], Mapping[str, str]] | None = None
+    entry_keys: Callable[[Document, Envelope], Iterable[str]] | None = None
 
     @property
     def topics(self) -> list[str]:
@@ -71,11 +75,16 @@ class Projecting:
             after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
+        def needs(document: Document) -> Iterable[str]:
+            return self._projection.entry_keys(document, envelope) if self._projection.entry_keys is not None else ()
+
         if envelope.republished is not None:  # The event only repeats the publisher's current state.
             step = replace(step, is_restated=True)
         if self._projection.describe is not None:
             step = replace(step, event=self._projection.describe(envelope))
-        self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
+        self.store.apply(
+            step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000), needs=needs
+        )
 
 
 def find_projection() -> DocumentProjection | None:
@@ -103,5 +112,10 @@ def live_store() -> ProjectionStore:
     """Return a store for the copy of this service's projection that readers use. Each call creates a new Valkey client."""
     projection = configured_projection()
     return ProjectionStore(
-        connect(settings.VALKEY_URL), settings.SERVICE, projection.shape, projection.apart, tell=projection.tell
+        connect(settings.VALKEY_URL),
+        settings.SERVICE,
+        projection.shape,
+        projection.apart,
+        tell=projection.tell,
+        has_entries=projection.entry_keys is not None,
     )

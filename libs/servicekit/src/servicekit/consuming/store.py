@@ -27,7 +27,7 @@ from redis.client import Pipeline
 from redis.exceptions import LockError, OutOfMemoryError
 from redis.lock import Lock
 
-from servicekit.consuming import reads
+from servicekit.consuming import _entries, reads
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
 from servicekit.consuming.reads import Cutoff, Ranking, ReadResult, Reference
@@ -107,6 +107,7 @@ class ProjectionStore:
     - `shape` is the version of the document format that this release writes.
     - `apart` names large parts of a document that get a key of their own, because most reads do not need them.
     - `tell` builds an update from a document after each event. It is published on the channel `NAME:news`, for live pages.
+    - `has_entries` stores the part `entries` as a hash. `read` omits it, and an event loads only the entries that it needs.
     - `generation` pins the store to one generation, for a rebuild. Without it, and always in `read`, the live one is used.
 
     The methods raise DependencyDown if Valkey is not available.
@@ -121,6 +122,7 @@ class ProjectionStore:
         *,
         tell: Tell | None = None,
         generation: Generation | None = None,
+        has_entries: bool = False,
     ) -> None:
         self._client = client
         self._reader = reads.Reader(client)
@@ -128,6 +130,7 @@ class ProjectionStore:
         self._shape = shape
         self._apart = tuple(apart)
         self._tell = tell
+        self._has_entries = has_entries
         self._generation = generation
         # The live generation as of the last write. The next write assumes it, and is retried if the pointer has changed.
         self._assumed_live = Generation(shape, 1)
@@ -172,6 +175,12 @@ class ProjectionStore:
         """Return the key of the document, followed by the keys of its separately stored parts."""
         parts = ("document", *self._apart)
         return [f"{self._name}:{generation}:{generation.key(part, kind, aggregate_id)}" for part in parts]
+
+    def _entries_key(self, generation: Generation, kind: str, aggregate_id: str) -> str:
+        return f"{self._name}:{generation}:{generation.key(_entries.PART, kind, aggregate_id)}"
+
+    def _without_entries(self, document: Document) -> Document:
+        return {part: value for part, value in document.items() if part != _entries.PART} if self._has_entries else document
 
     def _join(self, texts: Sequence[str | None]) -> Document | None:
         """Assemble a document from the values of the keys that `_document_keys` returns."""
@@ -220,12 +229,14 @@ class ProjectionStore:
         return {partition: int(text) if text is not None else None for partition, text in zip(partitions, texts, strict=True)}
 
     @_waits_for_eviction
-    def apply(self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int) -> None:
+    def apply(
+        self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int, *, needs: _entries.Needs | None = None
+    ) -> None:
         """Change one document as `decide` says, and advance the position, in one transaction. `event_ms` is the event's time.
 
         Raises PositionMoved unless `step.expected` is stored, and NewerShape if a newer release has rebuilt the projection.
         """
-        self._transact((kind, aggregate_id), decide, step, event_ms)
+        self._transact((kind, aggregate_id), decide, step, event_ms, needs)
 
     @_waits_for_eviction
     def skip(self, step: Step) -> None:
@@ -242,21 +253,33 @@ class ProjectionStore:
             return change.document if change is not None else None
 
     def _transact(
-        self, aggregate: tuple[str, str] | None, decide: Decide | None, step: Step | None, event_ms: int | None
+        self,
+        aggregate: tuple[str, str] | None,
+        decide: Decide | None,
+        step: Step | None,
+        event_ms: int | None,
+        needs: _entries.Needs | None = None,
     ) -> Document | None:
         """Run `_attempt` until no other writer has changed the watched keys meanwhile, and return the resulting document."""
         with _guarded():
             for attempt in range(TRIES_MAX):
                 with self._client.pipeline(transaction=True) as pipe:
                     try:
-                        return self._attempt(pipe, aggregate, decide, step, event_ms)
+                        return self._attempt(pipe, aggregate, decide, step, event_ms, needs=needs)
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * attempt)
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
     def _attempt(
-        self, pipe: "Pipeline", aggregate: tuple[str, str] | None, decide: Decide | None, step: Step | None, event_ms: int | None
+        self,
+        pipe: "Pipeline",
+        aggregate: tuple[str, str] | None,
+        decide: Decide | None,
+        step: Step | None,
+        event_ms: int | None,
+        *,
+        needs: _entries.Needs | None,
     ) -> Document | None:
         """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated.
 
@@ -281,6 +304,12 @@ class ProjectionStore:
         if step is not None and moves and (position is None or int(position) != step.expected):
             raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
         document = self._join(texts) if texts else None
+        if self._has_entries and document is not None:
+            entries_key = self._entries_key(generation, kind, aggregate_id)
+            if needs is None:
+                _entries.load_all(self._client, {entries_key: document})
+            else:
+                _entries.load_needed(self._client, {entries_key: document}, [(entries_key, needs)])
         is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
         skips_event = is_evicted and step is not None
         change = decide(document) if decide is not None and not skips_event else None
@@ -314,6 +343,9 @@ class ProjectionStore:
         self, pipe: "Pipeline", generation: Generation, aggregate: tuple[str, str], before: Document, change: Change
     ) -> None:
         """Queue the commands that store a change. A separately stored part is written only if it has changed."""
+        if self._has_entries:
+            _entries.write(pipe, self._entries_key(generation, *aggregate), before, change.document)
+            change = Change(self._without_entries(change.document), change.places)
         document_key, *apart_keys = self._document_keys(generation, *aggregate)
         if change.document:
             pipe.set(document_key, _text({part: value for part, value in change.document.items() if part not in self._apart}))
@@ -377,7 +409,12 @@ class ProjectionStore:
             keys = [key for aggregate_id in aggregate_ids for key in self._document_keys(generation, kind, aggregate_id)]
             texts = cast("list[str | None]", self._client.mget(keys))
         size = 1 + len(self._apart)
-        return [self._join(texts[start : start + size]) for start in range(0, len(texts), size)]
+        documents = [self._join(texts[start : start + size]) for start in range(0, len(texts), size)]
+        if self._has_entries:
+            entries_keys = [self._entries_key(generation, kind, aggregate_id) for aggregate_id in aggregate_ids]
+            with _guarded():
+                _entries.load_all(self._client, dict(zip(entries_keys, documents, strict=True)))
+        return documents
 
     def cutoff(self, kind: str) -> Cutoff | None:
         """Return how far the documents of this kind have been evicted, or None if none was."""
@@ -430,7 +467,7 @@ class ProjectionStore:
         misplaced_ids = set()
         for aggregate_id, change in changes.items():
             texts, scores = next(replies), {index: next(replies) for index in change.places}
-            if self._join(texts) == change.document and scores != change.places:
+            if self._join(texts) == self._without_entries(change.document) and scores != change.places:
                 misplaced_ids.add(aggregate_id)
         return misplaced_ids
 
@@ -499,7 +536,9 @@ class ProjectionStore:
 
     def generation(self, generation: Generation) -> "ProjectionStore":
         """Return a store that is pinned to one generation, and publishes no updates."""
-        return ProjectionStore(self._client, self._name, self._shape, self._apart, generation=generation)
+        return ProjectionStore(
+            self._client, self._name, self._shape, self._apart, generation=generation, has_entries=self._has_entries
+        )
 
 
 def _text(value: Document) -> str:

@@ -1,0 +1,76 @@
+"""Stores a document's part `entries` as a Valkey hash, so that an event costs the same however many entries there are.
+
+Handlers see the part as a dict of JSON values, which has only the entries that were asked for. Every change also writes the
+document's own key, so a transaction that watches that key notices changed entries too.
+"""
+
+import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from redis import Redis
+from redis.client import Pipeline
+
+from servicekit.consuming.reads import Document
+
+PART = "entries"
+# Names the entries that one event needs, given the document with those that are loaded so far.
+Needs = Callable[[Document], Iterable[str]]
+ROUNDS_MAX = 5  # An entry can lead to another one, which takes a further round trip.
+
+
+def load_needed(client: Redis, documents: Mapping[str, Document | None], needs: Sequence[tuple[str, Needs]]) -> None:
+    """Add the needed entries to the documents, in place. Both arguments identify a document by the key of its hash."""
+    stored = {key: document for key, document in documents.items() if document is not None}
+    requested: set[tuple[str, str]] = set()
+    for _ in range(ROUNDS_MAX):
+        missing = {(key, name) for key, need in needs if key in stored for name in need(stored[key])} - requested
+        if not missing:
+            return
+        requested |= missing
+        names_by_key: dict[str, list[str]] = {}
+        for key, name in missing:
+            names_by_key.setdefault(key, []).append(name)
+        pipe = client.pipeline(transaction=False)
+        for key, names in names_by_key.items():
+            pipe.hmget(key, names)
+        for (key, names), texts in zip(names_by_key.items(), pipe.execute(), strict=True):
+            _add(stored[key], dict(zip(names, texts, strict=True)))
+    raise ValueError(f"`entry_keys` still names new entries after {ROUNDS_MAX} calls for one event")
+
+
+def load_all(client: Redis, documents: Mapping[str, Document | None]) -> None:
+    """Add all their entries to the documents, in place. Each is identified by the key of its hash."""
+    pipe = client.pipeline(transaction=False)
+    for key in documents:
+        pipe.hgetall(key)
+    for document, texts in zip(documents.values(), pipe.execute(), strict=True):
+        if document is not None:
+            _add(document, texts)
+
+
+def _add(document: Document, texts: Mapping[str, str | None]) -> None:
+    """Parse stored entries into the document, in place. A damaged one counts as missing, so that it can be repaired."""
+    for name, text in texts.items():
+        if text is None:
+            continue
+        try:
+            entry = json.loads(text)
+        except ValueError:
+            continue
+        document.setdefault(PART, {})[name] = entry
+
+
+def write(pipe: Pipeline, key: str, before: Document, after: Document) -> None:
+    """Queue the commands that store the changed entries. Those that were not loaded stay, unless the document is deleted."""
+    if not after:
+        pipe.delete(key)
+        return
+    old, new = before.get(PART, {}), after.get(PART, {})
+    changed: dict[Any, Any] = {
+        name: json.dumps(entry, separators=(",", ":"), sort_keys=True) for name, entry in new.items() if entry != old.get(name)
+    }
+    if changed:
+        pipe.hset(key, mapping=changed)
+    if removed := old.keys() - new.keys():
+        pipe.hdel(key, *removed)
