@@ -87,6 +87,13 @@ class LikeChanged(Likes):
     user_id: Id
 
 
+class LikesCounted(Likes):
+    """The number of an article's likes, and whether its author is among them. Older and backdated events do not say that."""
+
+    writer_id: NotRequired[Id]
+    liked_by_writer: NotRequired[bool]
+
+
 class Views(TypedDict):
     """The number of an article's views."""
 
@@ -121,7 +128,7 @@ UNLIKED = EventType("article.unliked", LikeChanged, topic=ARTICLE_TOPIC, key="ar
 # The web service publishes this one, because it counts the views.
 VIEWED = EventType("article.viewed", Views, topic=ARTICLE_TOPIC, key="article_id")
 MODERATED = EventType("article.moderated", Moderated, topic=ARTICLE_TOPIC, key="article_id")
-# Only a republish (which writes the database's current state to Kafka again) sends this.
-LIKES_COUNTED = EventType("article.likes-counted", Likes, topic=ARTICLE_TOPIC, key="article_id")
+# Only a republish (which writes the database's current state to Kafka again) and an upgrade send this.
+LIKES_COUNTED = EventType("article.likes-counted", LikesCounted, topic=ARTICLE_TOPIC, key="article_id")
 VOTED = EventType("article.voted", Votes, topic=ARTICLE_TOPIC, key="article_id")
 DECIDED = EventType("article.decided", Decided, topic=ARTICLE_TOPIC, key="decision_id")

@@ -83,8 +83,20 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
 
 
 def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Only a republish sends this; it names no user.
-    data: types.Likes = {"article_id": str(article_id), "like_count": count, "like_version": version}
+    data: types.LikesCounted = {"article_id": str(article_id), "like_count": count, "like_version": version}
     return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
+
+
+def current_likes(article: Article, *, liked_by_writer: bool) -> NewEvent:
+    """Build `article.likes-counted` with the author's own like, which earns no points in the popular service's periods."""
+    data: types.LikesCounted = {
+        "article_id": str(article.id),
+        "like_count": article.like_count,
+        "like_version": article.like_version,
+        "writer_id": str(article.writer_id),
+        "liked_by_writer": liked_by_writer,
+    }
+    return NewEvent(types.LIKES_COUNTED, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
 
 
 def voted(article: Article) -> NewEvent:

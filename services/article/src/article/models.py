@@ -134,7 +134,7 @@ class AnonymizedVotes(models.Model):
 
 
 class PollBackfill(models.Model):
-    """An article whose poll is older than the events' field `poll_text`. `poll_backfill` publishes it and deletes this row."""
+    """An article whose events lack a newer field, such as `poll_text`. `poll_backfill` publishes it and deletes this row."""
 
     article_id = models.BigIntegerField(primary_key=True)
 

@@ -5,7 +5,7 @@ an offset, it still marks the same place when articles are added or deleted. `sc
 reader may read. A "public" article is one that staff have not hidden.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from board_rules.excerpts import NEEDS_REST, READ_MAX
 from board_rules.reading.policy import UNRESTRICTED, Scope
@@ -69,6 +69,12 @@ def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
 def articles_by_id(article_ids: Sequence[int], scope: Scope = UNRESTRICTED) -> list[Article]:
     """Return those of the articles that exist and are not hidden, in no particular order."""
     return [article for article in _public().filter(id__in=article_ids) if scope.may_read_board(article.board_id)]
+
+
+def liked_by_writer(articles: Iterable[Article]) -> set[int]:
+    """Return the ids of those articles that their own authors like."""
+    liked_ids = [article.id for article in articles if article.like_count]
+    return set(Article.objects.filter(id__in=liked_ids, likes__user_id=F("writer_id")).values_list("id", flat=True))
 
 
 def gone_ids(article_ids: Sequence[int]) -> list[int]:

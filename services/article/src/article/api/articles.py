@@ -23,7 +23,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
-from servicekit.rest import etags
+from servicekit.rest import etags, service_key
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
@@ -257,7 +257,7 @@ class StatesView(APIView):
     def get(self, request: Request) -> Response:
         query = query_of(request, StatesQuery)
         if "ids" in query:
-            return Response(StateListOutput(listed(selectors.articles_by_id(query["ids"], scope_of(request)), None)).data)
+            return Response(_states(request, selectors.articles_by_id(query["ids"], scope_of(request))))
         size = query["page_size"]
         items, next_cursor = page(
             selectors.article_page(before_id=query["cursor"], limit=size + 1, scope=scope_of(request)),
@@ -265,6 +265,17 @@ class StatesView(APIView):
             lambda article: str(article.id),
         )
         return Response(StateListOutput(listed(items, next_cursor)).data)
+
+
+def _states(request: Request, articles: list[Article]) -> Any:
+    """Serialize the articles. Who likes one is private, so only a service learns whether its author does."""
+    body = StateListOutput(listed(articles, None)).data
+    sent_key = request.META.get(service_key.META_NAME)
+    if sent_key and service_key.is_valid(sent_key):
+        self_liked_ids = selectors.liked_by_writer(articles)
+        for item in body["items"]:
+            item["liked_by_writer"] = int(item["id"]) in self_liked_ids
+    return body
 
 
 class AccessView(APIView):

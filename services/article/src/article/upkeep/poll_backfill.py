@@ -1,7 +1,8 @@
-"""Publishes the articles with a poll once more after an upgrade, so that search can index the text of their polls.
+"""Publishes some articles once more after an upgrade, because their events lack a field that a consumer needs.
 
-Events from before migration 0012 lack the field `poll_text`. A migration cannot publish, because it must not depend on the
-current models and events. So it only lists those articles in `PollBackfill`, and this component of the worker empties that table.
+Events from before migration 0012 lack `poll_text`, which search indexes. Those from before 0015 lack `liked_by_writer`, which
+popular needs once a purge has removed the single likes from the log. A migration cannot publish, because it must not depend on
+the current models and events. So it only lists the articles in `PollBackfill`, and this component of the worker empties that.
 On a board that never had such events, the table is empty from the start.
 """
 
@@ -11,7 +12,7 @@ from django.db import connections
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.runtime.periodic import Periodic
 
-from article import audiences, events
+from article import audiences, events, selectors
 from article.models import Article, PollBackfill
 
 BATCH = 50
@@ -32,9 +33,11 @@ def publish_batch() -> bool:
 
 
 def _publish_again(article: Article) -> None:
-    """Publish an article in its present version. Search indexes it again, and the other consumers skip it as a duplicate."""
-    if not article.hidden_reason:  # A hidden article's texts are published when it is restored.
+    """Publish an article in its present versions. Consumers that do not need the added field skip it as a duplicate."""
+    if article.has_poll and not article.hidden_reason:  # A hidden article's texts are published when it is restored.
         publish(events.updated(article, audiences.of_article(article)))
+    if selectors.liked_by_writer([article]):
+        publish(events.current_likes(article, liked_by_writer=True))
 
 
 class Backfill(Periodic):
@@ -45,7 +48,7 @@ class Backfill(Periodic):
     def run_once(self, stop: threading.Event) -> bool:
         may_have_more = publish_batch()
         if not may_have_more:
-            # Only the migration adds rows, so no work will come. The thread must stay, because its end would stop the worker.
+            # Only migrations add rows, so no work will come. The thread must stay, because its end would stop the worker.
             connections.close_all()
             stop.wait()
         return may_have_more

@@ -26,7 +26,7 @@ from servicekit.upkeep.republishing.tables import (
     set_versions,
 )
 
-from article import audiences, events
+from article import audiences, events, selectors
 from article.models import Article, Like, Tombstone
 
 
@@ -66,10 +66,12 @@ class Articles(Table):
         # Recent articles may still be ranked, so count the likes that each had at the end of its first day with a like.
         recent_ids = [article.id for article in articles.values() if article.like_version and is_recent(article.created_at)]
         first_day_likes = first_counts(Like.objects.filter(article_id__in=recent_ids), "article_id")
+        self_liked_ids = selectors.liked_by_writer(articles.values())
         policy = audiences.policy()
         for article_id, in_log in logged.items():
             if article_id in articles:
-                yield from _restate_article(articles[article_id], in_log, first_day_likes.get(article_id), policy)
+                article, first_day = articles[article_id], first_day_likes.get(article_id)
+                yield from _restate_article(article, in_log, first_day, policy, liked_by_writer=article_id in self_liked_ids)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
@@ -77,7 +79,9 @@ class Articles(Table):
                 yield Restated(events.deleted(tombstone))
 
 
-def _restate_article(article: Article, in_log: Logged, first_day_likes: Count | None, policy: Policy) -> Iterator[Restated]:
+def _restate_article(
+    article: Article, in_log: Logged, first_day_likes: Count | None, policy: Policy, *, liked_by_writer: bool
+) -> Iterator[Restated]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
@@ -102,7 +106,7 @@ def _restate_article(article: Article, in_log: Logged, first_day_likes: Count | 
         # article, first publish its first-day count, dated back to that day. `first` picks it from the log or the database.
         if first_day := in_log.first(types.LIKES, first_day_likes):
             yield Restated(events.likes_counted(article.id, first_day.number, first_day.version), first_day.time)
-        yield Restated(events.likes_counted(article.id, article.like_count, article.like_version))
+        yield Restated(events.current_likes(article, liked_by_writer=liked_by_writer))
 
 
 def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
