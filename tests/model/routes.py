@@ -111,6 +111,8 @@ class PostList:
     has_titles: bool = True
     # Only today's posts with points have to be there.
     is_ranking: bool = False
+    # In a period, only people other than the author give points.
+    is_period: bool = False
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
@@ -119,6 +121,10 @@ class PostList:
 
     def required(self, visit: Visit) -> list[Post]:
         posts = self.allowed(visit)
+        if self.is_period:
+            posts = [
+                post for post in posts if {*post.likes, *(comment.writer for comment in post.shown_comments)} - {post.writer}
+            ]
         return [post for post in posts if not self.is_ranking or (post.day == today() and (post.likes or post.shown_comments))]
 
 
@@ -139,7 +145,7 @@ LISTS = {
     "web /?sort=active": PostList(leaves_out_blocked=True),
     "web /b/{slug}": PostList(_on_the_board, leaves_out_blocked=True),
     "web /u/{name}": PostList(_on_the_writers_page, leaves_out_blocked=True),
-    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True),
+    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True, is_period=True),
     "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /v1/home": PostList(leaves_out_blocked=True),
     "web /feed.atom": PostList(),
@@ -152,6 +158,7 @@ LISTS = {
     "read-view /v1/articles": PostList(),
     "read-view /v1/writers/{writer_id}/articles": PostList(_by_the_writer),
     "popular /v1/popular": PostList(is_ranking=True),
+    "popular /v1/popular?period=7d": PostList(is_ranking=True, is_period=True),
 }
 
 

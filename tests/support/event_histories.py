@@ -97,18 +97,18 @@ class History:
         self.article_events.append(event)
         return event
 
-    def comment(self, at: datetime | None = None) -> Envelope:
+    def comment(self, at: datetime | None = None, *, writer_id: str = "9") -> Envelope:
         self._count_comments(1, at)
-        more = {"parent_id": None, "writer_id": "9", "content": "댓글", "created_at": format_time(self.now)}
+        more = {"parent_id": None, "writer_id": writer_id, "content": "댓글", "created_at": format_time(self.now)}
         return self._commented(comment_types.CREATED, more)
 
     def edit_comment(self, at: datetime | None = None) -> Envelope:
         self._count_comments(0, at)
         return self._commented(comment_types.UPDATED, {"content": "고친 댓글", "modified_at": format_time(self.now)})
 
-    def uncomment(self, at: datetime | None = None) -> Envelope:
+    def uncomment(self, at: datetime | None = None, *, comment_id: str | None = None) -> Envelope:
         self._count_comments(-1, at)
-        return self._commented(comment_types.DELETED, {})
+        return self._commented(comment_types.DELETED, {"comment_id": comment_id} if comment_id else {})
 
     def _content(self, event_type: str, title: str, at: datetime | None) -> Envelope:
         self.version += 1

@@ -66,6 +66,8 @@ class FakeOwners:
             return {"article_id": article_id, "liked": (article_id, asked.authorization) in self.likes}
         if asked.path in ("/v1/articles/slice", "/v1/articles/total"):
             return self._slice(query)
+        if asked.path == "/v1/comments":
+            return _thread(self.histories[query["article_id"]])
         ids = query["ids"].split(",") if "ids" in query else None
         if asked.path == "/v1/articles/gone":
             return {
@@ -151,6 +153,14 @@ def comment_count(history: History) -> dict[str, Any]:
         "comment_version": history.comment_version,
         "last_comment_at": max(written, default=None),
     }
+
+
+def _thread(history: History) -> dict[str, Any]:
+    """The response of /v1/comments, without the texts."""
+    changes = [event.data for event in history.comment_events if event.type in ("comment.created", "comment.deleted")]
+    writers = {data["comment_id"]: data.get("writer_id") for data in changes}
+    items = [{"id": key, "writer_id": writer, "deleted": not writer, "hidden_reason": ""} for key, writer in writers.items()]
+    return {"items": items, "next_cursor": None, "comment_version": history.comment_version}
 
 
 def _handler(owners: FakeOwners) -> type[BaseHTTPRequestHandler]:

@@ -61,8 +61,11 @@ def contents(client: Redis, prefix: str) -> dict[str, object]:
     for key in client.scan_iter(f"{prefix}:*", count=1000):
         name = key.removeprefix(prefix)
         if not name.startswith((":ends", ":event:", ":last-event-ms")):
-            is_index = client.type(key) == "zset"
-            found[name] = client.zrange(key, 0, -1, withscores=True) if is_index else client.get(key)
+            key_type = client.type(key)
+            if key_type == "zset":
+                found[name] = client.zrange(key, 0, -1, withscores=True)
+            else:
+                found[name] = client.hgetall(key) if key_type == "hash" else client.get(key)
     return found
 
 

@@ -36,25 +36,25 @@ def test_response_has_the_ranked_articles_of_the_requested_day(web: Client, feed
     feed.deliver(*liked(9007199254740993, "2026-03-01T12:00:00").events, *liked(100, "2026-03-02T12:00:00").events)
     response = web.get("/v1/popular?date=2026-03-01")
     assert response.status_code == 200
-    assert response.json() == {
-        "date": "2026-03-01",
-        "weights": WEIGHTS,
-        "may_be_stale": True,  # No consumer has reported, and no article service runs.
-        "items": [
-            {
-                "rank": 1,
-                # The id is a string, because it is too large for a JavaScript number.
-                "article_id": "9007199254740993",
-                "board_id": "1",
-                "title": "글 9007199254740993",
-                "writer_id": "5",
-                "score": 3,
-                "like_count": 1,
-                "comment_count": 0,
-                "view_count": 0,
-            }
-        ],
+    body = response.json()
+    assert body["date"] == "2026-03-01"
+    assert body["weights"].items() >= WEIGHTS.items()
+    assert body["may_be_stale"] is True  # No consumer has reported, and no article service runs.
+    expected = {
+        "rank": 1,
+        # The id is a string, because it is too large for a JavaScript number.
+        "article_id": "9007199254740993",
+        "board_id": "1",
+        "title": "글 9007199254740993",
+        "writer_id": "5",
+        "score": 3,
+        "like_count": 1,
+        "comment_count": 0,
+        "view_count": 0,
     }
+    (item,) = body["items"]
+    assert item.items() >= expected.items()
+    assert item["explanation"][0] == {"name": "likes", "count": 1, "weight": 3, "points": 3}
 
 
 def test_date_defaults_to_today(web: Client, feed) -> None:
@@ -65,12 +65,9 @@ def test_date_defaults_to_today(web: Client, feed) -> None:
 
 
 def test_a_day_without_points_is_empty(web: Client) -> None:
-    assert web.get("/v1/popular?date=2026-03-02").json() == {
-        "date": "2026-03-02",
-        "items": [],
-        "weights": WEIGHTS,
-        "may_be_stale": False,
-    }
+    body = web.get("/v1/popular?date=2026-03-02").json()
+    assert body.pop("weights").items() >= WEIGHTS.items()
+    assert body == {"date": "2026-03-02", "items": [], "may_be_stale": False}
 
 
 @pytest.mark.parametrize("text", ["tomorrow", "", "2026-13-01", "2026-3-1"])
@@ -99,10 +96,12 @@ def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> Non
 def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     assert set(paths) == {path for path, _ in served(urlpatterns)} >= {"/v1/popular", "/v1/comparison", "/v1/replays"}
-    assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "Prefer"]
+    assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "period", "Prefer"]
 
 
-def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, owners) -> None:
+@pytest.mark.parametrize("path", ["/v1/popular", "/v1/popular?period=7d"])
+def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, owners, monkeypatch, path: str) -> None:
+    monkeypatch.setattr(selectors, "_now", lambda: datetime.fromisoformat("2026-03-04T00:00Z"))
     histories = [liked(number, "2026-03-03T12:00:00") for number in range(112, 100, -1)]
     for history in histories:
         feed.deliver(*history.events)
@@ -110,11 +109,11 @@ def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, ow
     histories[0].hide()
     histories[1].delete()
     histories[2].update(title="-")
-    body = web.get("/v1/popular").json()
+    body = web.get(path).json()
     assert [item["title"] for item in body["items"]] == ["-", *(f"글 {number}" for number in range(109, 100, -1))]
     assert body["may_be_stale"] is False
 
     owners.requests.clear()
     store.mark_ends(configured_projection().partitions)
-    assert web.get("/v1/popular").json()["may_be_stale"] is False
+    assert web.get(path).json()["may_be_stale"] is False
     assert owners.requests == []

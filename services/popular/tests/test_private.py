@@ -21,7 +21,7 @@ from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF, Policy
 from board_rules.reading.routes import NEW_TOKEN_SECONDS, Rule, credentials_of, rule_of
 from django.test import Client, RequestFactory
 from django.urls import resolve
-from event_histories import History
+from event_histories import BEGIN, History
 from peers.valkey import replicate, valkey
 from popular import selectors
 from private_reading import Reading, reading
@@ -49,7 +49,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 
 @pytest.mark.full
-def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed) -> None:
+def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed, monkeypatch) -> None:
     posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
     for number, board_id in posts.items():
         post = History(str(number), board_id)
@@ -58,6 +58,8 @@ def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, 
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
     found = selectors.confirmed_list(date(2026, 3, 1), lease.scope(EVERYBODY)).items
     assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
+    monkeypatch.setattr(selectors, "_now", lambda: BEGIN)
+    assert selectors.period_list("30d", lease.scope(EVERYBODY)).items == found
 
 
 def test_policy_change_applies_when_the_lease_expires_even_without_an_announcement(

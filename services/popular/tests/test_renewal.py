@@ -35,6 +35,7 @@ def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings
     store.adopt()  # As at the worker's start: the existing data becomes the live data.
     old = item()
     assert (old["title"], old["score"], old["writer_id"]) == ("첫 글", 5, None)
+    assert selectors.period_list("7d").may_be_stale
     with consuming(make_renewal()):
         wait_until(store.is_current, "the new projection")
     assert item() == {**old, "writer_id": "5"}

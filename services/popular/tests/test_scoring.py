@@ -1,12 +1,17 @@
 """Formulas that a learner might write: each gives a right ranking, and `weights` only if it is a weighted sum."""
 
 import math
-from datetime import date
+import runpy
+from dataclasses import replace
+from datetime import UTC, date, datetime
 
 import pytest
+from board_events import article
+from django.apps import apps
 from django.test import Client
 from event_histories import History
-from popular import scoring, selectors
+from popular import consumers, projection, scoring, selectors
+from reading_suite import Feed
 
 # Each has the formula, the like counts of the listed articles in order, and the weights.
 FORMULAS = {
@@ -21,7 +26,7 @@ FORMULAS = {
 
 @pytest.mark.parametrize(("formula", "ranked_likes", "weights"), FORMULAS.values(), ids=FORMULAS)
 def test_ranking_and_weights_follow_the_formula(formula, ranked_likes, weights, feed, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scoring, "score", formula)
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, views, *others: formula(likes, comments, views))
     monkeypatch.setattr(selectors, "today", lambda: date(2026, 3, 1))
     for article_id, likes in enumerate((2, 0, 3, 1), start=100):
         history = History(str(article_id))
@@ -34,4 +39,22 @@ def test_ranking_and_weights_follow_the_formula(formula, ranked_likes, weights, 
 
     expected = [(likes, formula(likes, 0, 0)) for likes in ranked_likes]
     assert [(item["like_count"], item["score"]) for item in response["items"]] == expected
-    assert response["weights"] == weights
+    assert response["weights"] is None if weights is None else response["weights"].items() >= weights.items()
+    for item in response["items"]:
+        assert sum(term["points"] for term in item["explanation"]) == pytest.approx(item["score"])
+
+
+def test_a_declared_count_is_consumed_ranked_and_explained(store, monkeypatch: pytest.MonkeyPatch) -> None:
+    votes = scoring.RankedCount("votes", (article.VOTED,), "voter_count", "vote_version")
+    monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS[:3], votes))
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, views, votes: likes + votes * 5)
+    # These two are computed when their modules are imported.
+    monkeypatch.setattr(projection, "COUNTED", runpy.run_path(projection.__file__)["COUNTED"])
+    monkeypatch.setattr(apps.get_app_config("popular"), "projection", runpy.run_path(consumers.__file__)["PROJECTION"])
+    created = History("100").create(datetime.now(UTC))
+    voted = replace(created, type=article.VOTED, data={"article_id": "100", "voter_count": 2, "vote_version": 2})
+    Feed(store).deliver(created, voted)
+
+    for query in ({"period": "24h"}, {"date": projection.day_of(created.time, projection.board_zone())}):
+        (item,) = Client().get("/v1/popular", query).json()["items"]
+        assert (item["score"], item["explanation"][-1]) == (10, {"name": "votes", "count": 2, "weight": 5, "points": 10})

@@ -40,19 +40,19 @@ def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
     history.comment(seoul(1, "13:00:00"))
     history.view(seoul(1, "13:00:00"))
     feed.deliver(*history.events)
-    assert selectors.confirmed_list(DAY).items == [
-        {
-            "rank": 1,
-            "article_id": "100",
-            "board_id": "1",
-            "title": "글 100",
-            "writer_id": "5",
-            "score": 9,
-            "like_count": 2,
-            "comment_count": 1,
-            "view_count": 1,
-        }
-    ]
+    (item,) = selectors.confirmed_list(DAY).items
+    expected = {
+        "rank": 1,
+        "article_id": "100",
+        "board_id": "1",
+        "title": "글 100",
+        "writer_id": "5",
+        "score": 9,
+        "like_count": 2,
+        "comment_count": 1,
+        "view_count": 1,
+    }
+    assert item.items() >= expected.items()
 
 
 def test_highest_score_comes_first_and_ties_go_to_the_newer_article(feed) -> None:

@@ -70,6 +70,8 @@ def repaired() -> int:
         ("likes", {"2026-03-01": [77, 99]}),
         ("likes", {}),
         ("comments", {"2026-02-28": [9, 9], "2026-03-01": [1, 1]}),
+        ("current", {"commenters": 9}),
+        ("current", {"author_liked": True}),
         ("content", {"title": "falsified"}),
     ],
 )
@@ -79,7 +81,7 @@ def test_comparison_repairs_a_corrupted_document(
     before = contents(client, LIVE)
     key = f"{LIVE}:document:article:101"
     document = json.loads(str(client.get(key)))
-    document[part] = document[part] | changed if part == "content" else changed
+    document[part] = document[part] | changed if part in ("content", "current") else changed
     client.set(key, json.dumps(document))
     assert repaired() == 1
     assert contents(client, LIVE) == before
@@ -90,7 +92,7 @@ def test_comparison_repairs_a_wrong_score_and_a_missing_article(articles: list[H
     before = contents(client, LIVE)
     client.delete(f"{LIVE}:document:article:102")
     client.zadd(f"{LIVE}:index:day:2026-03-01", {"0000000000000000100": 1000})
-    assert repaired() == 4  # Three parts of 102, and the score of 100.
+    assert repaired() == 5  # Four parts of 102, and the score of 100.
     assert contents(client, LIVE) == before
 
 
@@ -105,16 +107,27 @@ def test_comparison_removes_an_article_that_the_article_service_has_deleted(
     assert client.get(f"{LIVE}:document:article:102") == after
 
 
-def test_comparison_ignores_likes_and_comments_of_later_days(
+def test_comparison_repairs_lost_events_of_later_days_only_for_the_periods(
     articles: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The services count these, but the list of the article's day does not."""
     monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=1))
     articles[0].like(NOON + timedelta(days=1))
-    articles[1].comment(NOON + timedelta(days=1))
+    articles[1].comment(NOON + timedelta(days=1), writer_id="10")
+    articles[2].uncomment(NOON + timedelta(days=1), comment_id="1001")
     before = contents(client, LIVE)
+    assert repaired() == 5  # The present counts of all three, and the entries of two.
+    after = contents(client, LIVE)
+    assert after[":index:day:2026-03-01"] == before[":index:day:2026-03-01"]
+    assert {int(key): score for key, score in after[":index:current:2026-03-01"]} == {100: 8, 101: 11, 102: 9}
     assert repaired() == 0
-    assert contents(client, LIVE) == before
+
+
+def test_comparison_learns_that_a_like_is_the_authors(articles: list[History], store) -> None:
+    (stored,) = store.documents("article", ["101"])
+    answers = {"article": {**article_state(articles[1]), "liked_by_writer": True}, "comments": comment_count(articles[1])}
+    expected = Rules(SEOUL, lambda: DAY).expected(stored, answers)
+    assert (projection.current_counts(stored)[0], projection.current_counts(expected)[0]) == (2, 1)
 
 
 def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
@@ -136,7 +149,7 @@ def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
         job()
         # The services still have the pruned articles, and the comparison must not restore them.
         kept = {name for name in contents(client, LIVE) if not name.startswith(":position")}
-        assert kept == {":document:article:200", ":index:day:2026-03-02"}
+        assert kept == {":document:article:200", ":entries:article:200", ":index:day:2026-03-02", ":index:current:2026-03-02"}
     # Two requests are for the kept article and one for the list. None is about the expired articles.
     assert owners.paths == ["/v1/articles/states", "/v1/comment-counts", "/v1/articles/states"]
 

@@ -9,5 +9,6 @@ ALIASES = {
     "popular.projection:VIEW_POINTS": "popular.scoring:VIEW_POINTS",
     "popular.projection:handlers": "popular._retired:handlers",
     "popular.projection:make_projection": "popular._retired:make_projection",
+    "popular.projection:take_views": "popular._retired:take_views",
     "popular.selectors:popular_list": "popular._retired:popular_list",
 }

@@ -1,6 +1,6 @@
 """Released functions that the service itself does not use. `_aliases` keeps them at their former paths."""
 
-from datetime import date
+from datetime import date, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -8,16 +8,25 @@ from board_events import article, comment
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.envelope import Envelope
+from servicekit.ids import made_at
 
 from popular import consumers, selectors
 from popular.documents import Document
-from popular.projection import day_of, take_count, take_removed, take_views, take_written
+from popular.projection import day_of, take_count, take_removed, take_written
 
 NOTHING = {"version": 0}
 
 
+def take_views(document: Document, data: article.Views, time: datetime, zone: ZoneInfo) -> Document:
+    day = day_of(time, zone)
+    # Without content, the article is pruned or its event is late. If its id dates from an earlier day, ignore the views.
+    if "content" not in document and day_of(made_at(int(data["article_id"])), zone) < day:
+        return document
+    return take_count(document, "views", day, data["view_version"], data["view_count"])
+
+
 def handlers(zone: ZoneInfo) -> dict[str, Handler]:
-    """Return the handlers of `consumers` for any time zone. Those take theirs from the settings."""
+    """Return handlers for the daily lists in any time zone. They are frozen, so a new handler does not belong here."""
 
     def written(document: Document, envelope: Envelope[article.Written]) -> Document:
         return take_written(document, envelope.data, zone)

@@ -1,4 +1,4 @@
-"""The REST API of the popular service: one view that returns the ten highest-ranked articles of a day."""
+"""The REST API of the popular service: one view that returns the ten highest-ranked articles of a day or a period."""
 
 from typing import Any
 
@@ -11,11 +11,25 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import IdField
+from servicekit.rest.problems import BadInput
 
-from popular import selectors
-from popular.weights import find_weights
+from popular import scoring, selectors
+from popular.weights import explain, find_weights
 
 DATE = OpenApiParameter("date", OpenApiTypes.DATE, description=f"One of the last {selectors.DAYS} days; default: today.")
+PERIOD = OpenApiParameter(
+    "period",
+    enum=list(scoring.PERIODS),
+    description="Instead of `date`: the articles created in this period, by their present points. "
+    "`like_count` and `comment_count` then count different people other than the author.",
+)
+
+
+class TermOutput(serializers.Serializer[Any]):
+    name = serializers.CharField(help_text="A count, such as `likes`, or `base` for points that every article gets.")
+    count = serializers.IntegerField(allow_null=True, help_text="Null for `base`.")
+    weight = serializers.FloatField(allow_null=True, help_text="The points for each; null if the score is not a weighted sum.")
+    points = serializers.FloatField()
 
 
 class ItemOutput(serializers.Serializer[Any]):
@@ -28,6 +42,7 @@ class ItemOutput(serializers.Serializer[Any]):
     like_count = serializers.IntegerField()
     comment_count = serializers.IntegerField()
     view_count = serializers.IntegerField()
+    explanation = TermOutput(many=True, help_text="Its `points` add up to `score`.")
 
 
 class WeightsOutput(serializers.Serializer[Any]):
@@ -38,17 +53,29 @@ class WeightsOutput(serializers.Serializer[Any]):
 
 class PopularOutput(serializers.Serializer[Any]):
     date = serializers.DateField()
+    period = serializers.CharField(required=False, help_text="Only if it was requested; `date` is then today.")
     items = ItemOutput(many=True)
     weights = WeightsOutput(allow_null=True, help_text="The points for each; null if the score is not a weighted sum.")
     may_be_stale = may_be_stale_field()
 
 
 class PopularView(APIView):
-    """The popular articles of a day."""
+    """The popular articles of a day or a period."""
 
-    @extend_schema(parameters=[DATE], responses=PopularOutput)
+    @extend_schema(parameters=[DATE, PERIOD], responses=PopularOutput)
     def get(self, request: Request) -> Response:
+        period = request.query_params.get("period")
+        if period is not None and "date" in request.query_params:
+            raise BadInput("period", "send either `period` or `date`, not both")
         day = selectors.parse_day(request.query_params.get("date"))
-        items, may_be_stale = selectors.confirmed_list(day, scope_of(request))
-        weights = find_weights((item["like_count"], item["comment_count"], item["view_count"]) for item in items)
-        return Response({"date": day.isoformat(), "items": items, "weights": weights, "may_be_stale": may_be_stale})
+        if period is None:
+            return Response({"date": day.isoformat(), **_explained(selectors.confirmed_list(day, scope_of(request)))})
+        ranking = selectors.period_list(period, scope_of(request))
+        return Response({"date": day.isoformat(), "period": period, **_explained(ranking)})
+
+
+def _explained(ranking: selectors.PopularList) -> dict[str, Any]:
+    listed = [tuple(item[ranked.count_field] for ranked in scoring.COUNTS) for item in ranking.items]
+    weights = find_weights(listed)
+    items = [{**item, "explanation": explain(counts, weights)} for item, counts in zip(ranking.items, listed, strict=True)]
+    return {"items": items, "weights": weights, "may_be_stale": ranking.may_be_stale}

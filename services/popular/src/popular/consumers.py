@@ -11,8 +11,9 @@ from django.conf import settings
 from servicekit.consuming import ConsumerGroup, DocumentProjection
 from servicekit.envelope import Envelope
 
+from popular import people, scoring
 from popular.documents import Document
-from popular.projection import SHAPE, board_zone, change, day_of, take_count, take_removed, take_views, take_written
+from popular.projection import SHAPE, board_zone, change, is_pruned, take_removed, take_totals, take_written
 
 group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 
@@ -20,21 +21,24 @@ group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 @group.handles(article.CREATED)
 @group.handles(article.UPDATED)
 def written(document: Document, event: Envelope[article.Written]) -> Document:
-    return take_written(document, event.data, board_zone())
+    document = take_written(document, event.data, board_zone())
+    document = take_totals(document, event)
+    return people.take_author(document, event.data["writer_id"])
 
 
 @group.handles(article.DELETED)
 @group.handles(article.HIDDEN)
 def removed(document: Document, event: Envelope[article.Removed]) -> Document:
-    return take_removed(document, event.data, board_zone())
+    document = take_removed(document, event.data, board_zone())
+    return people.take_author(document, None)
 
 
 @group.handles(article.LIKED)
 @group.handles(article.UNLIKED)
 @group.handles(article.LIKES_COUNTED)
 def liked(document: Document, event: Envelope[article.Likes]) -> Document:
-    day = day_of(event.time, board_zone())
-    return take_count(document, "likes", day, event.data["like_version"], event.data["like_count"])
+    document = take_totals(document, event)
+    return people.take_like(document, event)
 
 
 @group.handles(comment.CREATED)
@@ -42,14 +46,20 @@ def liked(document: Document, event: Envelope[article.Likes]) -> Document:
 @group.handles(comment.DELETED)
 @group.handles(comment.COUNTED)
 def commented(document: Document, event: Envelope[comment.Thread]) -> Document:
-    day = day_of(event.time, board_zone())
-    return take_count(document, "comments", day, event.data["comment_version"], event.data["comment_count"])
+    document = take_totals(document, event)
+    return people.take_comment(document, event)
 
 
 @group.handles(article.VIEWED)
 def viewed(document: Document, event: Envelope[article.Views]) -> Document:
-    return take_views(document, event.data, event.time, board_zone())
+    return document if is_pruned(document, event) else take_totals(document, event)
 
 
-# After each handler, `change` computes the article's score in the ranking of its day. Raise SHAPE when you add a handler.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change)
+# A further count in `scoring.COUNTS` needs no handler of its own.
+for _ranked in scoring.COUNTS:
+    for _event_type in _ranked.events:
+        if _event_type not in group.handlers:
+            group.handles(_event_type)(take_totals)
+
+# After each handler, `change` computes the article's scores. When you add a handler, rebuild the projection or raise SHAPE.
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, entry_keys=people.entry_keys)

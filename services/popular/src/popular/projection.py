@@ -1,28 +1,32 @@
-"""How the handlers in `consumers` merge an event into an article's document, and the article's score in its day's ranking.
+"""How the handlers in `consumers` merge an event into an article's document, and the article's scores in the two rankings.
+
+The list of a period ranks the articles created in it by their present counts, in which `people` counts everybody once.
 
 The list of day D ranks the articles created on D by their likes, comments and views until the end of D. It uses the events' own
 times, so a later replay gives the same list. Counts are kept per day until the day of creation is known, and from then on later
 days are ignored. A deleted article leaves its list whenever it was deleted, so that no list has a dead link.
 """
 
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
 from board_events import article
 from django.conf import settings
 from servicekit.consuming import Change
+from servicekit.envelope import Envelope
 from servicekit.ids import is_imported, made_at
 
 from popular import scoring
-from popular.documents import Content, CountedPart, Document
+from popular.documents import Content, CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days
 
 # The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
-SHAPE = 5
+SHAPE = 6
 ARTICLE = "article"
 NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
-COUNTED: tuple[CountedPart, ...] = ("likes", "comments", "views")
-DAYS_KEPT = 8  # Seven days are shown, and one more is kept as a margin.
+COUNTED = tuple(ranked.name for ranked in scoring.COUNTS)
+# The longest period, with today, a day that a change of the clocks can add, and a margin.
+DAYS_KEPT = max(scoring.PERIODS.values()).days + 3
 
 
 def board_zone() -> ZoneInfo:
@@ -52,8 +56,10 @@ def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, delet
 
 def _content(data: article.Removed, zone: ZoneInfo, *, deleted: bool) -> Content:
     """Pick what is kept of every article, also of a removed one."""
-    day = day_of(datetime.fromisoformat(data["created_at"]), zone)
+    created_at = datetime.fromisoformat(data["created_at"])
+    day = day_of(created_at, zone)
     content = Content(version=data["version"], board_id=data["board_id"], day=day.isoformat(), deleted=deleted)
+    content["created_at"] = created_at.astimezone(UTC).isoformat()
     if is_imported(data["article_id"]):
         content["imported"] = True
     return content
@@ -65,43 +71,63 @@ def _take_if_newer(document: Document, content: Content) -> Document:
         return document
     result: Document = {**document, "content": content}
     for part in COUNTED:
-        days = result.pop(part, {})
-        # A part without days is left out, so that the document does not depend on the order in which the two topics are read.
-        if kept_days := {day: count for day, count in days.items() if day <= content["day"]}:
-            result[part] = kept_days
+        if days := days_of(result, part):
+            result = with_days(result, part, {day: count for day, count in days.items() if day <= content["day"]})
     return result
+
+
+def take_totals(document: Document, event: Envelope) -> Document:
+    """Store each of `scoring.COUNTS` that the event carries, as its day's count and as the present one."""
+    day = day_of(event.time, board_zone())
+    for ranked in scoring.COUNTS:
+        if event.type in ranked.events and ranked.count_field in event.data:  # An optional field is missing from older events.
+            total = Total(version=event.data[ranked.version_field], count=event.data[ranked.count_field])
+            document = take_count(document, ranked.name, day, total["version"], total["count"])
+            document = _take_current(document, ranked.name, total)
+    return document
+
+
+def _take_current(document: Document, part: CountedPart, total: Total) -> Document:
+    current = current_of(document)
+    stored = current["totals"].get(part)
+    if stored is not None and total["version"] <= stored["version"]:
+        return document
+    current["totals"] = {**current["totals"], part: total}
+    return {**document, "current": current}
 
 
 def take_count(document: Document, part: CountedPart, day: date, version: int, count: int) -> Document:
     """Store a count for a day, unless a newer one is stored or the day is after the article's day of creation."""
     if "content" in document and day.isoformat() > document["content"]["day"]:
         return document
-    days = document.get(part, {})
-    stored_version, _ = days.get(day.isoformat(), NO_COUNT)
-    if version <= stored_version:
+    days = days_of(document, part)
+    stored = DailyCount(*days.get(day.isoformat(), NO_COUNT))
+    if version <= stored.version:
         return document
-    result = document.copy()
-    result[part] = {**days, day.isoformat(): [version, count]}
-    return result
+    return with_days(document, part, {**days, day.isoformat(): [version, count]})
 
 
-def take_views(document: Document, data: article.Views, time: datetime, zone: ZoneInfo) -> Document:
-    day = day_of(time, zone)
-    # Without content, the article is pruned or its event is late. If its id dates from an earlier day, ignore the views.
-    if "content" not in document and day_of(made_at(int(data["article_id"])), zone) < day:
-        return document
-    return take_count(document, "views", day, data["view_version"], data["view_count"])
+def is_pruned(document: Document, event: Envelope) -> bool:
+    """Whether the article is unknown because it has expired, going by the time in its id, and not because its event is late."""
+    return "content" not in document and event.time - made_at(int(event.subject)) > timedelta(days=DAYS_KEPT)
 
 
-def counts(document: Document) -> tuple[int, int, int]:
-    """Return the likes, comments and views at the end of the day of creation: the count of each highest [version, count]."""
-    likes, comments, views = (max(document.get(part, {}).values(), default=NO_COUNT)[1] for part in COUNTED)
-    return likes, comments, views
+def counts(document: Document) -> tuple[int, ...]:
+    """Return the counts at the end of the day of creation, in the order of `scoring.COUNTS`."""
+    return tuple(newest(days_of(document, part)).total for part in COUNTED)
+
+
+def current_counts(document: Document) -> tuple[int, ...]:
+    """Return the present counts in the order of `scoring.COUNTS`. Likes and comments count people other than the author."""
+    current = current_of(document)
+    by_name = {part: total["count"] for part, total in current["totals"].items()}
+    by_name["likes"] = max(0, by_name.get("likes", 0) - int(current["author_liked"]))
+    by_name["comments"] = max(0, current["commenters"] - int(current["author_commented"]))
+    return tuple(by_name.get(part, 0) for part in COUNTED)
 
 
 def score(document: Document) -> float:
-    likes, comments, views = counts(document)
-    return scoring.score(likes, comments, views)
+    return scoring.score(*counts(document))
 
 
 def is_shown(document: Document) -> bool:
@@ -115,14 +141,26 @@ def first_day(today: date) -> date:  # The oldest day whose articles are kept.
 
 def is_over(document: Document, first: date) -> bool:
     """Whether the document has expired: its day of creation, or else that of its last event, is before `first`."""
-    days = [document["content"]["day"]] if "content" in document else [day for part in COUNTED for day in document.get(part, {})]
+    days = [document["content"]["day"]] if "content" in document else [day for part in COUNTED for day in days_of(document, part)]
     return max(days, default="") < first.isoformat()
 
 
+def current_index(created_at: datetime) -> str:
+    """Return the name of the sorted set with the present scores of the articles created on the same day in UTC."""
+    return f"current:{created_at.astimezone(UTC).date()}"
+
+
 def change(document: Document) -> Change:
-    """Return the document with its score in its day's sorted set. No points or a deletion give None, which removes it."""
+    """Return the document with its score in a sorted set of each ranking. No points or a deletion give None, which removes it."""
     content = document.get("content")
     if content is None:
         return Change(document)
-    points = score(document) if is_shown(document) and "imported" not in content else 0
-    return Change(document, {f"day:{content['day']}": points if points > 0 else None})
+    counts_by_index = {f"day:{content['day']}": counts(document)}
+    if "created_at" in content:
+        counts_by_index[current_index(datetime.fromisoformat(content["created_at"]))] = current_counts(document)
+    is_ranked = is_shown(document) and "imported" not in content
+    places: dict[str, float | None] = {}
+    for index, its_counts in counts_by_index.items():
+        points = scoring.score(*its_counts) if is_ranked else 0
+        places[index] = points if points > 0 else None
+    return Change(document, places)

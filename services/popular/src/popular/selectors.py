@@ -1,8 +1,9 @@
-"""Reads a day's ten best articles from Valkey. The ranking there has every article with points, and is cut only when read."""
+"""Reads the ten best articles of a day or a period. The rankings in Valkey have every article with points."""
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -14,7 +15,7 @@ from servicekit.consuming.reads import Ranking
 from servicekit.consuming.store import ProjectionStore
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
-from popular import projection
+from popular import projection, scoring
 from popular.documents import Document
 
 SIZE = 10
@@ -26,7 +27,7 @@ DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 class PopularList(NamedTuple):
     items: list[dict[str, Any]]
-    may_be_stale: bool  # Whether the ranking lags, and the article service did not respond.
+    may_be_stale: bool  # Whether the ranking lags and the article service did not respond, or it is not built yet.
 
 
 @cache
@@ -37,6 +38,10 @@ def _store() -> ProjectionStore:
 @cache
 def _partitions() -> list[Partition]:
     return configured_projection().partitions
+
+
+def _now() -> datetime:
+    return datetime.now(UTC)
 
 
 def today() -> date:
@@ -65,10 +70,28 @@ def confirmed_list(day: date, scope: Scope = UNRESTRICTED) -> PopularList:
 
     While the ranking lags, the article service confirms them.
     """
+    return _best(f"day:{day.isoformat()}", projection.counts, scope)
+
+
+def period_list(period: str, scope: Scope = UNRESTRICTED) -> PopularList:
+    """Return the best of the articles created in the last `period`, like `confirmed_list`. Raises BadInput if it is unknown."""
+    if period not in scoring.PERIODS:
+        raise BadInput("period", f"one of {', '.join(scoring.PERIODS)} is needed")
+    now = _now()  # In UTC, so that a change of the clocks makes no period longer or shorter.
+    since = now - scoring.PERIODS[period]
+    day_count = (now.date() - since.date()).days + 1
+    indexes = tuple(projection.current_index(since + timedelta(days=days)) for days in range(day_count))
+    return _best(indexes, projection.current_counts, scope, since)
+
+
+def _best(
+    index: str | tuple[str, ...], counts_of: Callable[[Document], tuple[int, ...]], scope: Scope, since: datetime | None = None
+) -> PopularList:
+    """Return the best articles of one or several sorted sets, without those created before `since`."""
     articles: dict[str, Document] = {}
     may_be_stale = False
-    # A `Ranking` is a page of the day's sorted set. It is larger for a caller from whom private articles may be hidden.
-    ranking = Ranking(f"day:{day.isoformat()}", limit=SIZE if scope.sees_all else 2 * SIZE)
+    # A `Ranking` is a page of the sorted sets. It is larger for a caller from whom private articles may be hidden.
+    ranking = Ranking(index, limit=SIZE if scope.sees_all else 2 * SIZE)
     while len(articles) < SIZE and ranking.skip < CANDIDATES_MAX:
         try:
             read = _store().read(projection.ARTICLE, ranking)
@@ -76,7 +99,7 @@ def confirmed_list(day: date, scope: Scope = UNRESTRICTED) -> PopularList:
             raise Unavailable(str(error)) from error
         rows = read.found
         # A corrupt document is None: skip it.
-        documents = {row.id: row.document for row in rows if row.document is not None and projection.is_shown(row.document)}
+        documents = {row.id: row.document for row in rows if row.document is not None and _is_listed(row.document, since)}
         documents = _readable(documents, scope)
         if not may_be_stale and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
             try:
@@ -87,8 +110,19 @@ def confirmed_list(day: date, scope: Scope = UNRESTRICTED) -> PopularList:
         if len(rows) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    items = [_item(rank, *article) for rank, article in enumerate(list(articles.items())[:SIZE], start=1)]
-    return PopularList(items, may_be_stale)
+    best = list(articles.items())[:SIZE]
+    items = [_item(rank, key, document, counts_of(document)) for rank, (key, document) in enumerate(best, start=1)]
+    is_incomplete = since is not None and not read.is_current  # An older format has the daily lists, but not the periods.
+    return PopularList(items, may_be_stale or is_incomplete)
+
+
+def _is_listed(document: Document, since: datetime | None) -> bool:
+    if not projection.is_shown(document):
+        return False
+    if since is None:
+        return True
+    created_at = document["content"].get("created_at")
+    return created_at is not None and datetime.fromisoformat(created_at) >= since
 
 
 def _readable(documents: dict[str, Document], scope: Scope) -> dict[str, Document]:
@@ -108,8 +142,7 @@ def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
     }
 
 
-def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
-    likes, comments, views = projection.counts(document)
+def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...]) -> dict[str, Any]:
     content = document["content"]
     return {
         "rank": rank,
@@ -118,8 +151,6 @@ def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
         "title": content["title"],
         # Documents in the oldest format have no writer.
         "writer_id": content.get("writer_id"),
-        "score": projection.score(document),
-        "like_count": likes,
-        "comment_count": comments,
-        "view_count": views,
+        "score": scoring.score(*counts),
+        **{ranked.count_field: count for ranked, count in zip(scoring.COUNTS, counts, strict=True)},
     }

@@ -10,11 +10,13 @@ from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.store import Change
+from servicekit.rest.neighbours import Neighbours
 
 from popular import projection
 from popular.documents import Document
 from popular.selectors import today
 from popular.upkeep.comparison import Rules
+from popular.upkeep.threads import fetch_writers
 
 log = logging.getLogger(__name__)
 PAGE_SIZE = 500
@@ -30,7 +32,8 @@ def compare() -> None:
     store = live_store()
     # Tells whether the consumer has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    Comparison(store, projection.ARTICLE, Rules(projection.board_zone(), today), owners, log_is_read).run()
+    rules = Rules(projection.board_zone(), today, partial(fetch_writers, Neighbours(1, as_service=True)))
+    Comparison(store, projection.ARTICLE, rules, owners, log_is_read).run()
 
 
 @shared_task

@@ -1,26 +1,29 @@
 """The rules of the reconciliation job, which compares each article's document in Valkey with the article and comment services.
 
-Those services return current counts, whereas a document has the counts of the article's day of creation. So a count is compared
-only if it has not changed since that day. Views are not compared, because they exist only in events.
+Those services return current counts, which the periods rank by. A daily list has the counts of the article's day of creation, so
+those are compared only if they have not changed since. Views are not compared, because they exist only in events.
 """
 
 from collections.abc import Callable
 from datetime import date
-from typing import Any, cast
+from typing import Any
 from zoneinfo import ZoneInfo
 
 from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.store import Change
 
-from popular import projection
-from popular.documents import CountedPart, Document
-from popular.projection import NO_COUNT
+from popular import people, projection
+from popular.documents import CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days
+
+# Takes an article's id and its thread's version, like `threads.fetch_writers`.
+_FetchWriters = Callable[[str, int], dict[str, str] | None]
 
 
 class Rules:
     """Computes the expected document from the services' responses. It implements `servicekit.consuming.comparing.Rules`."""
 
-    def __init__(self, zone: ZoneInfo, today: Callable[[], date]) -> None:
+    def __init__(self, zone: ZoneInfo, today: Callable[[], date], fetch_writers: _FetchWriters | None = None) -> None:
+        self._fetch_writers = fetch_writers
         self._zone, self._today = zone, today  # `today` is called after the requests, so no response is from a later day.
 
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
@@ -28,10 +31,13 @@ class Rules:
         article, comments = answers["article"], answers["comments"]
         stored: Document = document or {}
         assert comments is not None, "the comment service has a count for every id"
-        counts = cast("Document", {part: stored[part] for part in projection.COUNTED if part in stored})
+        counts = stored.copy()
+        counts.pop("content", None)
         if article is not None:
             expected = projection.take_content(counts, article, self._zone, deleted=False)
             expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
+            if (liked := article.get("liked_by_writer")) is not None:  # An older article service does not say.
+                expected = people.with_like(expected, article["writer_id"], article["like_version"], liked=liked)
         elif projection.is_shown(stored):
             # The document still shows a deleted article. Mark it deleted, with the lowest version that the deletion can have.
             content = stored["content"].copy()
@@ -44,24 +50,46 @@ class Rules:
         if not comments.get("withheld"):
             expected = self._with_count(expected, "comments", comments["comment_version"], comments["comment_count"])
         # An expired document is not repaired: it has been pruned, or soon will be.
-        return stored if projection.is_over(expected, projection.first_day(self._today())) else expected
+        if projection.is_over(expected, projection.first_day(self._today())):
+            return stored
+        if article is not None and not comments.get("withheld"):
+            expected = self._with_writers(expected, stored, comments)
+        return people.recounted(expected)
+
+    def _with_writers(self, expected: Document, stored: Document, thread: dict[str, Any]) -> Document:
+        """Correct who has commented. The comments are fetched only if their number or version shows that an event is missing."""
+        version = thread["comment_version"]
+        stored_total = current_of(stored)["totals"].get("comments", Total(version=0, count=0))
+        is_complete = stored_total["version"] == version and len(people.comment_writers(stored)) == thread["comment_count"]
+        if is_complete or self._fetch_writers is None:
+            return expected
+        writers = self._fetch_writers(thread["article_id"], version)
+        return expected if writers is None else people.with_comments(expected, writers, version)
 
     def _with_count(self, document: Document, part: CountedPart, version: int, count: int) -> Document:
-        """Return the document with the current count, stored under the day that has this version, or else under today."""
-        days = document.get(part, {})
-        day = next((day for day, (day_version, _) in days.items() if day_version == version), self._today().isoformat())
-        older_days = {day: [day_version, number] for day, (day_version, number) in days.items() if day_version < version}
-        expected = document.copy()
-        expected.pop(part, None)
-        if older_days:
-            expected[part] = older_days
+        """Return the document with the current count, also stored under the day that has this version, or else under today."""
+        current = current_of(document)
+        current["totals"] = {name: total for name, total in current["totals"].items() if name != part}
+        if version > 0:
+            current["totals"][part] = Total(version=version, count=count)
+        days = days_of(document, part)
+        day = next((day for day in days if DailyCount(*days[day]).version == version), self._today().isoformat())
+        older_days = {day: days[day] for day in days if DailyCount(*days[day]).version < version}
+        expected = with_days({**document, "current": current}, part, older_days)
         # `take_count` ignores days after the day of creation, so a count that has changed since then is not compared.
         return projection.take_count(expected, part, date.fromisoformat(day), version, count)
 
-    def version(self, part: Any) -> int:  # The version of the content, or the highest version among the days of a count.
+    def version(self, part: Any) -> int:
+        """Return a number that grows with each event that changes this part of a document."""
         if part is None:
             return 0
-        return int(part["version"] if "version" in part else max(part.values(), default=NO_COUNT)[0])
+        if "version" in part:  # The content.
+            return int(part["version"])
+        if "totals" in part:  # The present counts.
+            return sum(int(total["version"]) for total in part["totals"].values())
+        if all(isinstance(value, list) for value in part.values()):  # A count by day.
+            return newest(part).version
+        return 0  # The entries need no version, because their events also change the present counts.
 
     def is_known(self, document: Document | None) -> bool:
         return document is not None and "content" in document
@@ -71,5 +99,5 @@ class Rules:
         expected = projection.take_content({}, item, self._zone, deleted=False)
         return projection.is_over(expected, projection.first_day(self._today()))
 
-    def change(self, document: Document) -> Change:  # The document together with its score in the day's ranking.
+    def change(self, document: Document) -> Change:  # The document together with its scores in the rankings.
         return projection.change(document)

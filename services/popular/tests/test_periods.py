@@ -1,0 +1,147 @@
+"""GET /v1/popular?period=, which ranks by present points, and counts different people other than the author."""
+
+import random
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from board_events import article
+from django.test import Client
+from event_histories import BEGIN, History, id_of
+from hypothesis import HealthCheck, given
+from hypothesis import settings as hypothesis_settings
+from hypothesis import strategies as st
+from popular import projection, selectors, tasks
+from reading_suite import Feed
+from servicekit.envelope import Envelope
+
+AUTHOR = "5"
+DAY = timedelta(days=1)
+
+
+@pytest.fixture
+def listed(monkeypatch: pytest.MonkeyPatch):
+    """Return a function that gives the likes, comments and views of each listed article, best first."""
+    monkeypatch.setattr(selectors, "is_behind", lambda *_: False)
+
+    def read(period: str = "7d", at: datetime = BEGIN + 3 * DAY) -> dict[str, tuple[int, int, int]]:
+        monkeypatch.setattr(selectors, "_now", lambda: at.astimezone(UTC))
+        items = Client().get("/v1/popular", {"period": period}).json()["items"]
+        assert all(sum(term["points"] for term in item["explanation"]) == item["score"] for item in items)
+        return {item["article_id"]: (item["like_count"], item["comment_count"], item["view_count"]) for item in items}
+
+    return read
+
+
+def post(article_id: str = "100", at: datetime = BEGIN) -> History:
+    history = History(article_id)
+    history.create(at)
+    return history
+
+
+def changed(event: Envelope, **fields: object) -> Envelope:
+    return replace(event, data={**event.data, **fields})
+
+
+def test_each_person_counts_once_and_the_author_never(feed, listed) -> None:
+    liked, noisy = post("100"), post("101")
+    liked.like()
+    noisy.like(user_id=AUTHOR)
+    for writer_id in (AUTHOR, "9") * 3:
+        noisy.comment(writer_id=writer_id)
+    feed.deliver(*liked.events, *noisy.events)
+    assert list(listed().items()) == [("100", (1, 0, 0)), ("101", (0, 1, 0))]
+    assert [item["comment_count"] for item in selectors.confirmed_list(BEGIN.date()).items] == [6, 0]
+
+
+def test_points_come_and_go_after_midnight(feed, listed) -> None:
+    evening = datetime.fromisoformat("2026-03-01T23:55+09:00")
+    history = post(at=evening)
+    feed.deliver(*history.events, history.like(evening + DAY / 4), history.comment(), history.view())
+    assert listed("24h", evening + DAY / 2) == {"100": (1, 1, 1)}
+    feed.deliver(history.hide(evening + 2 * DAY))
+    assert listed() == {}
+    feed.deliver(history.unlike(), history.uncomment(comment_id="1001"), history.update())
+    assert listed() == {"100": (0, 0, 1)}
+
+
+@pytest.mark.parametrize(("period", "days"), [("24h", 1), ("7d", 7), ("30d", 30)])
+@pytest.mark.parametrize("created", ["2026-03-07T23:30-05:00", "2026-10-31T23:30-04:00"])
+def test_period_keeps_its_length_when_the_clocks_change(feed, listed, settings, monkeypatch, created, period, days) -> None:
+    settings.BOARD_ZONE = "America/New_York"
+    history = post(at=datetime.fromisoformat(created))
+    feed.deliver(*history.events, history.like())
+    end = history.created_at + days * DAY
+    monkeypatch.setattr(tasks, "today", lambda: projection.day_of(end, projection.board_zone()))
+    tasks.prune()
+    assert list(listed(period, end)) == ["100"]
+    assert listed(period, end + timedelta(seconds=1)) == {}
+
+
+def test_articles_just_before_the_period_do_not_crowd_out_the_others(feed, listed) -> None:
+    for history in (post("99", BEGIN + DAY / 4), *(post(str(number)) for number in range(100, 111))):
+        feed.deliver(*history.events, history.like())
+    assert list(listed("24h", BEGIN + DAY * 1.1)) == ["99"]
+
+
+def test_new_author_stops_counting_and_the_former_one_begins(feed, listed) -> None:
+    history = post()
+    feed.deliver(*history.events, history.like(user_id="7"), history.comment(writer_id=AUTHOR))
+    assert listed() == {"100": (1, 0, 0)}
+    feed.deliver(changed(history.update(), writer_id="7"))
+    assert listed() == {"100": (0, 1, 0)}
+
+
+def test_document_does_not_grow_with_the_comments(feed, client) -> None:
+    history = post()
+    feed.deliver(*history.events)
+    sizes = []
+    for writer_id in range(10, 40):
+        feed.deliver(history.comment(writer_id=str(writer_id)))
+        sizes.append(client.strlen(f"popular:{projection.SHAPE}.1:document:article:100"))
+    assert sizes[10] == sizes[-1] > 0
+
+
+@pytest.mark.parametrize("query", ["period=", "period=1y", "period=7d&date=2026-03-01"])
+def test_invalid_period_gets_a_400_that_names_the_field(query: str) -> None:
+    response = Client().get(f"/v1/popular?{query}")
+    assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "period")
+
+
+STEPS = st.tuples(
+    st.sampled_from(["like", "comment", "comment", "remove", "hide"]), st.sampled_from([AUTHOR, "6", "7"]), st.sampled_from("123")
+)
+
+
+@pytest.mark.full
+@hypothesis_settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(steps=st.lists(STEPS, min_size=4, max_size=12), seed=st.integers())
+def test_ranking_does_not_depend_on_order_duplicates_or_a_purge(client, store, listed, steps, seed: int) -> None:
+    """A comment that is created again has been restored, or handed over to another writer."""
+    history = post(id_of(BEGIN))
+    likers: set[str] = set()
+    visible: dict[str, Envelope] = {}
+    for action, person, comment_id in steps:
+        history.now += DAY / 6
+        if action == "like":
+            (history.unlike if person in likers else history.like)(user_id=person)
+            likers ^= {person}
+        elif action == "comment":
+            history.comment_events[-1] = visible[comment_id] = changed(history.comment(writer_id=person), comment_id=comment_id)
+        elif action == "hide":
+            history.hide()
+        elif visible.pop(comment_id, None):
+            history.uncomment(comment_id=comment_id)
+    view, content = history.view(), history.update()
+    likes = {"like_count": len(likers), "like_version": history.like_version}
+    likes |= {"article_id": history.article_id, "writer_id": AUTHOR, "liked_by_writer": AUTHOR in likers}
+    purged = [view, content, replace(content, type=article.LIKES_COUNTED, data=likes)]
+    purged += [changed(event, comment_version=history.comment_version) for event in visible.values()]
+    shuffled = history.events * 2 + purged
+    random.Random(seed).shuffle(shuffled)
+
+    commenters = {event.data["writer_id"] for event in visible.values()}
+    for log in (history.events, shuffled, purged):
+        client.flushall()
+        Feed(store).deliver(*log)
+        assert listed() == {history.article_id: (len(likers - {AUTHOR}), len(commenters - {AUTHOR}), 1)}
