@@ -122,8 +122,9 @@ def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_
         verify._read_intact_log(Layout(tmp_path), print)
 
 
-def test_differences_on_a_growing_log_come_with_the_way_to_stop_the_writing(passes, capsys) -> None:
-    verify._print(Terminal(), passes((5, 3), (6, 2)))
-    assert "writing continues" not in capsys.readouterr().out
-    verify._print(Terminal(), passes(*[(events, 1) for events in range(100)]))
-    assert "writing continues" in capsys.readouterr().out
+@pytest.mark.parametrize("is_growing", [False, True])
+def test_differences_on_a_growing_log_get_no_advice_to_rebuild(is_growing: bool, capsys) -> None:
+    findings = verify.Findings(Differences(["popular, list of 7d"]), SourceData(), LogView(), 0, is_log_growing=is_growing)
+    verify._print(Terminal(), findings)
+    output = capsys.readouterr().out
+    assert ("writing continues" in output, "rebuild" in output) == (is_growing, not is_growing)

@@ -18,7 +18,7 @@ import json
 import time
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from http import HTTPStatus
 
 from rich.progress import Progress
@@ -43,7 +43,7 @@ from board_cli.verify import (
     compare_views,
     read_log,
 )
-from board_cli.verify._catching_up import WRITING_CONTINUES, wait_until_caught_up
+from board_cli.verify._catching_up import WRITING_CONTINUES, has_grown, known_positions, wait_until_caught_up
 from board_cli.verify.delays import Delayed, is_read_view_complete, notifications_of, wait_for_notifications, wait_for_projections
 from board_cli.verify.log_view import UnreadableLog
 from board_cli.verify.notifications import compare_notifications, people_in
@@ -113,15 +113,12 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, timeout_seconds: flo
             return first_mismatch
         now = time.monotonic()
         if findings.log.events != event_count:
-            findings.is_log_growing = 0 <= event_count < findings.log.events
             event_count, grew_at, first_mismatch = findings.log.events, now, None
         if findings.differences.texts:
             first_mismatch = first_mismatch or findings
         if first_mismatch is None:
             return findings
-        if now - grew_at > QUIET_SECONDS:
-            return replace(first_mismatch, is_log_growing=False)
-        if now > deadline:
+        if now - grew_at > QUIET_SECONDS or now > deadline:
             return first_mismatch
         time.sleep(POLL_SECONDS)
 
@@ -151,11 +148,14 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
     differences = Differences()
     with closing(board), terminal.progress() as progress:
         task = progress.add_task("reading the log", total=None)
+        positions = known_positions(layout.bootstrap_servers)
         log = _read_intact_log(layout, lambda count: progress.update(task, completed=count))
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         progress.reset(task, description="waiting for the groups")
-        wait_until_caught_up(layout.bootstrap_servers, timeout_seconds, lambda text: progress.update(task, description=text))
+        wait_until_caught_up(
+            layout.bootstrap_servers, positions, timeout_seconds, lambda text: progress.update(task, description=text)
+        )
         progress.update(task, description="waiting for read-view and search")
         wait_for_projections(board, time.monotonic() + timeout_seconds)
         progress.remove_task(task)
@@ -165,7 +165,8 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
         compare_popular(board, log, differences)
         compare_search(board, sources, differences, progress)
         _compare_notifications(layout, log, differences, progress, timeout_seconds)
-        return Findings(differences, sources, log, len(ledger), is_read_view_complete(board))
+        is_log_growing = has_grown(positions, known_positions(layout.bootstrap_servers))
+        return Findings(differences, sources, log, len(ledger), is_read_view_complete(board), is_log_growing)
 
 
 def _read_intact_log(layout: Layout, show: Callable[[int], object]) -> LogView:

@@ -15,24 +15,35 @@ WRITING_CONTINUES = (
 )
 
 
-def wait_until_caught_up(servers: str, timeout_seconds: float, show: Callable[[str], object]) -> None:
-    """Wait until the board's groups have no lag. Raises CliError with the cause if they still have some at the timeout."""
+def known_positions(servers: str) -> list[Position]:
+    """Return the offsets of the board's groups, or none while a broker is silent. They serve only to explain a failure."""
     try:
-        before = group_positions(servers)
-    except BrokerSilent:  # The wait below is more patient with a broker that restarts.
-        before = []
+        return [row for row in group_positions(servers) if row.group in BUILT_IN_GROUPS]
+    except BrokerSilent:
+        return []
+
+
+def has_grown(before: Sequence[Position], after: Sequence[Position]) -> bool:
+    return any(old.log_end != new.log_end for old, new in _pairs(before, after))
+
+
+def wait_until_caught_up(servers: str, before: Sequence[Position], timeout_seconds: float, show: Callable[[str], object]) -> None:
+    """Wait until the board's groups have no lag. At the timeout, raise CliError with what the offsets since `before` show."""
     lag_descriptions = wait_for_groups(servers, BUILT_IN_GROUPS, timeout_seconds, show)
     if lag_descriptions:
-        raise CliError(describe_failure(before, group_positions(servers), lag_descriptions))
+        raise CliError(describe_failure(before, known_positions(servers), lag_descriptions))
 
 
 def describe_failure(before: Sequence[Position], after: Sequence[Position], lag_descriptions: list[str]) -> str:
     """Say why lag remains. While the log grows, only a group that has committed nothing during the wait is blamed."""
-    earlier = {(row.group, row.topic, row.partition): row for row in before}
-    pairs = [(earlier.get((row.group, row.topic, row.partition), row), row) for row in after if row.group in BUILT_IN_GROUPS]
-    has_grown = any(old.log_end != new.log_end for old, new in pairs)
-    if not has_grown:
+    if not has_grown(before, after):
         return "the groups do not reach the end: " + "; ".join(lag_descriptions)
-    moving_groups = {new.group for old, new in pairs if old.committed != new.committed}
+    moving_groups = {new.group for old, new in _pairs(before, after) if old.committed != new.committed}
     stuck = what_is_behind(after, [group for group in BUILT_IN_GROUPS if group not in moving_groups])
     return "\n    ".join([WRITING_CONTINUES, *stuck])
+
+
+def _pairs(before: Sequence[Position], after: Sequence[Position]) -> list[tuple[Position, Position]]:
+    """Pair each position with its earlier state, or with itself if it is new."""
+    earlier = {(row.group, row.topic, row.partition): row for row in before}
+    return [(earlier.get((row.group, row.topic, row.partition), row), row) for row in after]
