@@ -3,6 +3,7 @@
 import random
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import pytest
 from board_events import article
@@ -11,7 +12,7 @@ from event_histories import BEGIN, History, id_of
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
-from popular import projection, selectors, tasks
+from popular import people, projection, selectors, tasks
 from reading_suite import Feed
 from servicekit.envelope import Envelope
 
@@ -92,7 +93,7 @@ def test_new_author_stops_counting_and_the_former_one_begins(feed, listed) -> No
     assert listed() == {"100": (0, 1, 0)}
 
 
-def test_document_does_not_grow_with_the_comments(feed, client) -> None:
+def test_neither_the_document_nor_what_an_event_loads_grows_with_the_comments(feed, client, monkeypatch) -> None:
     history = post()
     feed.deliver(*history.events)
     sizes = []
@@ -100,6 +101,12 @@ def test_document_does_not_grow_with_the_comments(feed, client) -> None:
         feed.deliver(history.comment(writer_id=str(writer_id)))
         sizes.append(client.strlen(f"popular:{projection.SHAPE}.1:document:article:100"))
     assert sizes[10] == sizes[-1] > 0
+
+    spy = Mock(wraps=people.take_comment)
+    monkeypatch.setattr(people, "take_comment", spy)
+    feed.deliver(history.uncomment(comment_id="1001"))
+    document, _ = spy.call_args.args
+    assert document["entries"].keys() == {"comment:1001", "writer:10"}
 
 
 @pytest.mark.parametrize("query", ["period=", "period=1y", "period=7d&date=2026-03-01"])
