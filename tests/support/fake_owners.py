@@ -6,9 +6,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler
-from typing import Any
+from typing import Any, get_type_hints
 from urllib.parse import parse_qs, urlsplit
 
+from board_events.fields import PostSummary
 from board_rules.excerpts import excerpt
 from event_histories import History
 from local_http import LocalHTTPServer
@@ -66,6 +67,8 @@ class FakeOwners:
             return {"article_id": article_id, "liked": (article_id, asked.authorization) in self.likes}
         if asked.path in ("/v1/articles/slice", "/v1/articles/total"):
             return self._slice(query)
+        if asked.path == "/v1/comments":
+            return _thread(self.histories[query["article_id"]])
         ids = query["ids"].split(",") if "ids" in query else None
         if asked.path == "/v1/articles/gone":
             return {
@@ -123,7 +126,9 @@ class FakeOwners:
 def article_state(history: History) -> dict[str, Any]:
     """An item of /v1/articles/states."""
     content = [event.data for event in history.article_events if "title" in event.data][-1]
-    counts = {"like_count": history.like_count, "like_version": history.like_version}
+    # A count that was added to `PostSummary` is 0, because no history changes it.
+    counts = {name: 0 for name, hint in get_type_hints(PostSummary).items() if hint is int and name not in content}
+    counts |= {"like_count": history.like_count, "like_version": history.like_version}
     counts |= {"locked": history.locked, "pinned": history.pinned, "moderation_version": history.moderation_version}
     return {"id": history.article_id, **{name: value for name, value in content.items() if name != "article_id"}, **counts}
 
@@ -151,6 +156,14 @@ def comment_count(history: History) -> dict[str, Any]:
         "comment_version": history.comment_version,
         "last_comment_at": max(written, default=None),
     }
+
+
+def _thread(history: History) -> dict[str, Any]:
+    """The response of /v1/comments, without the texts."""
+    changes = [event.data for event in history.comment_events if event.type in ("comment.created", "comment.deleted")]
+    writers = {data["comment_id"]: data.get("writer_id") for data in changes}
+    items = [{"id": key, "writer_id": writer, "deleted": not writer, "hidden_reason": ""} for key, writer in writers.items()]
+    return {"items": items, "next_cursor": None, "comment_version": history.comment_version}
 
 
 def _handler(owners: FakeOwners) -> type[BaseHTTPRequestHandler]:

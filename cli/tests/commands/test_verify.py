@@ -120,3 +120,11 @@ def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_
     faults["article"] = "article: run republish"
     with pytest.raises(CliError, match=r"needs repair\n    article: run republish$"):
         verify._read_intact_log(Layout(tmp_path), print)
+
+
+@pytest.mark.parametrize("is_growing", [False, True])
+def test_differences_on_a_growing_log_get_no_advice_to_rebuild(is_growing: bool, capsys) -> None:
+    findings = verify.Findings(Differences(["popular, list of 7d"]), SourceData(), LogView(), 0, is_log_growing=is_growing)
+    verify._print(Terminal(), findings)
+    output = capsys.readouterr().out
+    assert ("writing continues" in output, "rebuild" in output) == (is_growing, not is_growing)
