@@ -12,11 +12,13 @@ from typing import Any
 import pytest
 from article.models import Article, Like
 from article.services import article_delete
+from article.upkeep.importing import articles_import
 from django.core.management import call_command
 from django.core.management.base import CommandError
 from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.identity import Caller
+from statements import statements_of
 
 ARTICLE = {
     "id": "5000",
@@ -70,3 +72,10 @@ def test_repeated_archive_adds_neither_a_present_nor_a_deleted_article(monkeypat
     call_command("import_articles", file=tmp_path / "records", stdout=output)
     assert [json.loads(line)["count"] for line in output.getvalue().splitlines()] == [0, 1]
     assert sorted(Article.objects.values_list("id", flat=True)) == ids[1:]
+
+
+@pytest.mark.usefixtures("database")
+def test_twenty_articles_take_the_statements_of_one() -> None:
+    first, *others = [{**ARTICLE, "id": str(IMPORT_MARK + number * IMPORT_STEP)} for number in range(1, 22)]
+    assert len(statements_of(lambda: articles_import(others))) == len(statements_of(lambda: articles_import([first])))
+    assert OutboxEvent.objects.count() == 21 * 3

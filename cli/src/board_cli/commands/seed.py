@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from datetime import datetime
 from http import HTTPStatus
@@ -73,8 +74,12 @@ def _seed(layout: Layout, board: Board, posts: int, progress: Progress) -> str:
         progress.update(task, description=text)
 
     try:
-        people = list(log_in(layout, *names(), sample=True))
-        (staff,) = log_in(layout, STAFF, staff=True, sample=True)
+        # Each login starts a Django process, and low-memory mode has room for only one.
+        with ThreadPoolExecutor(1 if layout.low_memory else 2) as pool:
+            members_login = pool.submit(log_in, layout, *names(), sample=True)
+            staff_login = pool.submit(log_in, layout, STAFF, staff=True, sample=True)
+        people = list(members_login.result())
+        (staff,) = staff_login.result()
         boards = board.boards()
     except (Refused, NoResponse) as error:
         raise CliError(f"seeding stopped: {error}") from error

@@ -6,7 +6,7 @@
 import logging
 import re
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -32,6 +32,7 @@ log = logging.getLogger(__name__)
 # librdkafka's default for message.max.bytes, and an allowance for a record's headers and framing.
 MESSAGE_MAX_BYTES = 1_000_000
 RECORD_OVERHEAD_BYTES = 200
+_INSERT_ROWS = 500  # How many rows `publish_all` holds in memory at a time.
 # Kafka's rule for topic names (org.apache.kafka.common.internals.Topic).
 _TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
 
@@ -98,8 +99,25 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
         event = replace(after_topic[0], topic=event)
     alias = databases.of_transaction(using, "an event is published", function="publish")
     outbox_row(event, time or now()).save(using=alias)
+    _announce_after_commit([str(event.subject)], alias)
+
+
+def publish_all(events: Sequence[tuple[NewEvent, datetime]], *, using: str | None = None) -> None:
+    """Publish many events in order, each with the time at which it happened. Raises what `publish` raises.
+
+    The rows are inserted in bulk, and the relay is woken once.
+    """
+    alias = databases.of_transaction(using, "an event is published", function="publish_all")
+    for start in range(0, len(events), _INSERT_ROWS):
+        rows = [outbox_row(event, time) for event, time in events[start : start + _INSERT_ROWS]]
+        OutboxEvent.objects.using(alias).bulk_create(rows)
+    _announce_after_commit({str(event.subject) for event, _ in events}, alias)
+
+
+def _announce_after_commit(subjects: Iterable[str], alias: str) -> None:
     if getattr(settings, "OUTBOX_NOTES_CHANGES", False):  # Tell caches through Valkey that the subject has changed.
-        transaction.on_commit(partial(changes.note, str(event.subject)), using=alias)
+        for subject in subjects:
+            transaction.on_commit(partial(changes.note, subject), using=alias)
     # The wake-up only shortens the delay. If it is lost, the relay finds the row at its next poll.
     transaction.on_commit(wake_relay, using=alias, robust=True)
 

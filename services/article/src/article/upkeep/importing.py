@@ -10,7 +10,7 @@ from typing import Any
 from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES
 from rest_framework import serializers
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox.publishing import publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 
 from article import audiences, events
@@ -48,24 +48,26 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
     Raises ValidationError for an invalid record, and IntegrityError if an id is taken or a board does not exist. Nothing is
     imported then. An id of `./board import` is skipped if its article exists or was deleted.
     """
-    articles, likes = [], []
-    with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
+    serializer = ArticleInput()  # One serves all records, because building its fields costs more than a validation.
+    validated_records = [serializer.run_validation(record) for record in records]
+    articles, likes, new_events = [], [], []
+    with unit_of_work():  # A transaction, in which `publish_all` saves the events to the outbox table.
         policy = audiences.policy()  # Who may read each board; the events carry that.
-        for record in records:
-            serializer = ArticleInput(data=record)
-            serializer.is_valid(raise_exception=True)
-            fields = dict(serializer.validated_data)
-            if is_imported(fields["id"]) and any(kept.objects.filter(id=fields["id"]).exists() for kept in (Article, Tombstone)):
+        imported_ids = [fields["id"] for fields in validated_records if is_imported(fields["id"])]
+        known_ids = {*Article.objects.only("id").in_bulk(imported_ids), *Tombstone.objects.in_bulk(imported_ids)}
+        for fields in validated_records:
+            if fields["id"] in known_ids:
                 continue
             article_likes = sorted(fields.pop("likes", []), key=lambda like: like["created_at"])
             article = Article(**fields, modified_at=fields["created_at"])
-            publish(events.created(article, policy.audience_of_board(article.board_id)), time=article.created_at)
+            new_events.append((events.created(article, policy.audience_of_board(article.board_id)), article.created_at))
             for like in article_likes:
                 article.like_count += 1
                 article.like_version += 1
-                publish(events.like_changed(article, like["user_id"], liked=True), time=like["created_at"])
+                new_events.append((events.like_changed(article, like["user_id"], liked=True), like["created_at"]))
                 likes.append(Like(article=article, **like))
             articles.append(article)
+        publish_all(new_events)
         Article.objects.bulk_create(articles)
         Like.objects.bulk_create(likes)
     return len(articles)

@@ -9,7 +9,7 @@ from typing import Any
 from django.core.exceptions import PermissionDenied
 from rest_framework import serializers
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox.publishing import publish, publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 from servicekit.rest.identity import Caller
 
@@ -39,12 +39,13 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
     serializer = CommentInput(data=list(records), many=True)
     serializer.is_valid(raise_exception=True)
     comments = [Comment(**fields) for fields in serializer.validated_data]
-    with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
+    with unit_of_work():  # A transaction, in which `publish_all` saves the events to the outbox table.
         threads = lock_threads({comment.article_id for comment in comments})
         ids = {key for comment in comments for key in (comment.id, comment.parent_id) if key and is_imported(key)}
         paths = dict(Comment.objects.filter(id__in=ids).values_list("id", "path"))
         paths |= dict.fromkeys(Tombstone.objects.in_bulk(ids), "")
         comments = [comment for comment in comments if comment.id not in paths]
+        new_events = []
         for comment in comments:
             above = paths.get(comment.parent_id or 0, "")[: PATH_PART * (DEPTH_MAX - 1)]
             parent_id = int(above[-PATH_PART:], 16) if above else None
@@ -53,8 +54,11 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
             comment.parent_id = parent_id
             comment.path = paths[comment.id] = f"{above}{comment.id:0{PATH_PART}x}"  # Sorts it below its parent.
             threads[comment.article_id].grow(comment.created_at)  # Count the comment, and raise the thread's version.
-            publish(events.created(comment, threads[comment.article_id]), time=comment.created_at)
-        Thread.objects.bulk_update(threads.values(), ["comment_count", "comment_version", "last_comment_at"])
+            new_events.append((events.created(comment, threads[comment.article_id]), comment.created_at))
+        publish_all(new_events)
+        # This upsert saves the threads. `bulk_update` would build an expression for each value, which takes far longer.
+        changed_fields = ["comment_count", "comment_version", "last_comment_at"]
+        Thread.objects.bulk_create(threads.values(), update_conflicts=True, unique_fields=["pk"], update_fields=changed_fields)
         Comment.objects.bulk_create(comments)
     return len(comments)
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from rest_framework import serializers
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox.publishing import publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 
 from board_web.counting import events
@@ -25,14 +25,14 @@ def views_import(records: Iterable[dict[str, Any]]) -> int:
     Raises ValidationError if a record is not valid, and IntegrityError if a post already has a view count here.
     """
     counted: dict[int, Views] = {}
-    count = 0
-    with unit_of_work():  # A transaction. `publish` stores the events in it, for Kafka.
-        for count, record in enumerate(records, start=1):  # noqa: B007 - the last one is how many there are
-            given = ViewsInput(data=record)
-            given.is_valid(raise_exception=True)
-            fields = given.validated_data
+    new_events = []
+    serializer = ViewsInput()  # One serves all records, because building its fields costs more than a validation.
+    with unit_of_work():  # A transaction. `publish_all` stores the events in it, for Kafka.
+        for record in records:
+            fields = serializer.run_validation(record)
             views = counted.setdefault(fields["article_id"], Views(article_id=fields["article_id"]))
             views.change(fields["view_count"], fields["counted_at"])  # Sets the total, and increments the version.
-            publish(events.viewed(views), time=fields["counted_at"])
+            new_events.append((events.viewed(views), fields["counted_at"]))
+        publish_all(new_events)
         Views.objects.bulk_create(counted.values())
-    return count
+    return len(new_events)
