@@ -99,6 +99,17 @@ def test_an_idle_relay_polls_less_often_only_if_it_would_be_woken(clock: Clock, 
     assert (clock.waits, clock.close.call_count) == (waits, 1)
 
 
+@pytest.mark.parametrize(("rate", "longest_pause"), [(10, 0.1), (40, 0.25)])
+def test_the_long_pause_lasts_only_while_the_load_is_heavy(clock: Clock, rate: int, longest_pause: float) -> None:
+    pacing = relay_pacing.RelayPacing(clock)
+    pacing.wait(100, is_idle=False, has_table=True)
+    assert clock.waits == [0.1]
+    for _ in range(20):
+        pacing.wait(max(3, round(rate * clock.waits[-1])), is_idle=False, has_table=True)
+        clock.now += max(0, 3 / rate - clock.waits[-1])  # At a low rate, three rows take longer than the pause.
+    assert max(clock.waits[-10:]) == longest_pause
+
+
 def test_the_backoff_grows_to_two_seconds_and_ends_with_a_success(clock: Clock) -> None:
     broker = FakeBroker()
     relay = Relay(broker.make_producer)

@@ -6,7 +6,8 @@ Delivery is at least once: an event can be sent more than once, but is never los
   transaction commits, so a lower id can become visible later.
 - Only the holder of the lease sends from an outbox. One that has stalled and lost it can still cause duplicates (`lease`).
 - A row is marked as sent only after all in-sync replicas have it (acks=all).
-- A row is sent only when all older rows of its topic and key are acknowledged (`delivery`).
+- A row is sent only when all older rows of its topic and key are acknowledged (`delivery`), or when the broker
+  would refuse it without them (`_pipelining`).
 - A row that Kafka refuses blocks only later rows of its topic and key (`refusals`).
 - After any other error the producer is discarded with its queue, and the relay starts again at the oldest unsent row.
 
@@ -18,7 +19,8 @@ import math
 import threading
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from importlib.util import find_spec
 from typing import Any
 
@@ -29,6 +31,7 @@ from django.db import Error
 from tinykraft_wire.client.failover import with_failover
 
 from servicekit.outbox import databases, lease
+from servicekit.outbox._pipelining import GAPLESS_SETTINGS, Pipelining
 from servicekit.outbox._relay_watermark import RelayWatermark
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.failing_topics import FailingTopics
@@ -56,7 +59,7 @@ METADATA_REFRESH_MS = 5000
 TASK_WAIT_SECONDS = 0.2
 
 
-def make_producer() -> Producer:
+def make_producer(overrides: Mapping[str, Any] | None = None) -> Producer:
     """Create an idempotent producer with acks=all, whose delivery timeout is short enough for /readyz to report an outage."""
     config = {
         "bootstrap.servers": bootstrap_servers(),
@@ -74,6 +77,7 @@ def make_producer() -> Producer:
         # All producers of a topic must put a key into the same partition. This is Java's default, but not librdkafka's.
         "partitioner": "murmur2_random",
         **kafka_config.for_producer(),
+        **(overrides or {}),
     }
     return Producer(with_failover(config))
 
@@ -92,6 +96,9 @@ class Relay:
         self._rows = RelayRows(self._alias)
         self._tasks = RelayTasks(self._rows)
         self._positions = RelayPositions()
+        # The settings of a caller's own producer are unknown, so it sends a key's rows one at a time.
+        gapless_factory = partial(make_producer, GAPLESS_SETTINGS) if producer_factory is make_producer else None
+        self._pipelining = Pipelining(gapless_factory, self._positions)
         self._watermark = RelayWatermark(self._alias)
         self._failing_topics = FailingTopics()
         self._problem: str | None = None
@@ -105,6 +112,7 @@ class Relay:
         pacing = RelayPacing(stop)
         while not stop.is_set():
             count = self._run_once(stop)
+            self._pipelining.close_if_unused()
             pacing.wait(count, is_idle=self._is_idle, has_table=self._database.has_table)
         pacing.close()
         self._tasks.finish(STOP_FLUSH_SECONDS)
@@ -152,6 +160,8 @@ class Relay:
 
     def _send(self, events: Sequence[OutboxEvent]) -> Delivery:
         """Produce the events, and wait until each is acknowledged, has failed, or is blocked by an older one that has failed."""
+        if not self._failures and self._pipelining.suits(events):
+            return self._pipelining.send(events, self._wait_for)
         delivery = Delivery(None, [])  # An empty delivery, which carries the error if the real one cannot be created.
         try:
             if self._producer is None and events:
@@ -162,12 +172,12 @@ class Relay:
             delivery.errors.append(str(error))
         return delivery
 
-    def _wait_for(self, delivery: Delivery) -> None:
+    def _wait_for(self, delivery: Delivery, timeout_seconds: float | None = None) -> None:
         """Drive the delivery to its end. Give up on a timeout, soon after a stop, or when the lease is lost."""
         last_report_at, stop_at = time.monotonic(), math.inf
         self._tasks.schedule_poll()
         while not delivery.is_done():
-            if time.monotonic() > min(last_report_at + FLUSH_SECONDS, stop_at):
+            if time.monotonic() > min(last_report_at + (timeout_seconds or FLUSH_SECONDS), stop_at):
                 delivery.errors.append("no acknowledgement within the time-out")
                 break
             if delivery.advance():

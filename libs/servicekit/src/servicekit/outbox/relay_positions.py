@@ -26,14 +26,14 @@ class RelayPositions:
         """Read the stored positions. In an intact log, the whole batch lands after them."""
         self._sending = position_table.Sending() if position_table.is_enabled() else None
 
-    def make_delivery(self, producer: Any, events: Sequence[OutboxEvent]) -> Delivery:
+    def make_delivery(self, producer: Any, events: Sequence[OutboxEvent], delivery_class: type[Delivery] = Delivery) -> Delivery:
         """Return a delivery that gives each record its source header and partition. Raises KafkaException if a request fails."""
         if self._sending is None:
-            return Delivery(producer, events)
+            return delivery_class(producer, events)
         # The partitioner needs the topics' past partition counts. If they are missing, `choose` refuses each such row.
         with suppress(HistoryMissing):
             self._partitioner.refresh(producer, {row.topic for row in events})
-        return Delivery(producer, events, self._sending.headers, self._partitioner.choose)
+        return delivery_class(producer, events, self._sending.headers, self._partitioner.choose)
 
     def record(self, delivery: Delivery) -> None:
         """Store the new positions. Call it in the transaction that marks the rows as sent."""
