@@ -344,7 +344,7 @@ def article_for_update(article_id: int) -> Article:
 
     On SQLite `select_for_update` does nothing. There `unit_of_work` already holds the write lock of the whole database.
     """
-    article = Article.objects.select_for_update().filter(id=article_id).first()
-    if article is None:
-        raise NotFound(f"article not found: {article_id}")
-    return article
+    try:
+        return Article.objects.select_for_update().get(id=article_id)
+    except Article.DoesNotExist:
+        raise NotFound(f"article not found: {article_id}") from None

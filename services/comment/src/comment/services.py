@@ -182,8 +182,8 @@ def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
 
 
 def thread_for_update(article_id: int) -> Thread:
-    Thread.objects.bulk_create([Thread(article_id=article_id)], ignore_conflicts=True)
-    return Thread.objects.select_for_update().get(article_id=article_id)
+    thread, _ = Thread.objects.select_for_update().get_or_create(article_id=article_id)
+    return thread
 
 
 def _parent(article_id: int, parent_id: int) -> Comment:

@@ -37,8 +37,7 @@ def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
     # the operator's tokens are not limited
     if caller.is_staff or not caller.is_limited or not (usual_rates or new_account_rates):
         return
-    RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)  # creates the row if it is missing
-    recent = RecentPosts.objects.select_for_update().get(user_id=caller.id)
+    recent, _ = RecentPosts.objects.select_for_update().get_or_create(user_id=caller.id)
     now = time()
     # Times in the future are dropped, so that a clock that was set back does not block anybody for long.
     times = [posted_at for posted_at in recent.times if now - rates.WINDOW_MAX.total_seconds() < posted_at <= now]
