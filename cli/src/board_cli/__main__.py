@@ -30,6 +30,7 @@ from board_cli.installation import PROGRAM, default_data, tinykraft
 from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, BadManifest
 
 DEFAULT_DATA = default_data()
+CONSOLE_PORT = 8900
 SEED_POSTS_MAX = 200_000  # The largest board that `./board bench size` has measured.
 LOAD_SECONDS_DEFAULT, LOAD_RATE_DEFAULT = 30.0, 50.0
 VERIFY_TIMEOUT_SECONDS_DEFAULT = 60.0
@@ -49,7 +50,7 @@ COMMAND_GROUPS = {
     "run": ("up", "down", "status", "seed", "logs", "restart", "stop", "reset"),
     "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
     "data": ("backup", "restore", "import", "export", "purge", "move-uploads", "verify", "republish", "jobs"),
-    "Kafka": ("brokers", "groups", "metrics", "broker"),
+    "Kafka": ("brokers", "console", "groups", "metrics", "broker"),
     "experiments": ("drill", "load"),
     "development": (
         *("dev", "manage", "run", "test", "check", "simulate", "bench", "docs", "pictures", "page", "release"),
@@ -67,6 +68,13 @@ def port_base(text: str) -> int:
     if not PORT_BASE_MIN <= value <= PORT_BASE_MAX:
         raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number from {PORT_BASE_MIN} to {PORT_BASE_MAX} is")
     return value
+
+
+def _port(text: str) -> int:
+    """argparse type: a port to listen on."""
+    if not (text.isascii() and text.isdigit() and int(text) < 2**16):
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number from 0 to 65535 is")
+    return int(text)
 
 
 def directory(text: str) -> Path:
@@ -155,6 +163,8 @@ def build_parser() -> argparse.ArgumentParser:
     groups.add_argument("group", nargs="?", metavar="GROUP", help="only this consumer group")
     groups.add_argument("--watch", action="store_true", help="update every second, with status, rates and recent lag")
     groups.add_argument("--json", action="store_true", help="print JSON, with status and rates; with --watch, a line each second")
+    _add_cluster_options(groups, is_required=False)
+    _add_console_command(add)
     add("metrics", "Print a configuration for Prometheus with the metrics address of every process.")
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
     _add_process_commands(add)
@@ -191,6 +201,17 @@ def _describe_commands(summaries: dict[str, str]) -> str:
         for name in names:
             lines += textwrap.wrap(f"  {name:<16}{summaries[name]}", width, subsequent_indent=" " * 18, break_on_hyphens=False)
     return "\n".join(lines)
+
+
+def _add_cluster_options(command: argparse.ArgumentParser, *, is_required: bool) -> None:
+    command.add_argument("--bootstrap-server", required=is_required, metavar="HOST:PORT", help="brokers of any Kafka cluster")
+    command.add_argument("--command-config", metavar="FILE", help="Kafka's client properties, for TLS and SASL")
+
+
+def _add_console_command(add: Callable[..., argparse.ArgumentParser]) -> None:
+    console = add("console", "Serve the console for any Kafka cluster, without a board; it only reads.", data=False)
+    _add_cluster_options(console, is_required=True)
+    console.add_argument("--port", type=_port, default=CONSOLE_PORT, metavar="N", help="default: %(default)s; 0 takes a free one")
 
 
 def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
@@ -432,7 +453,7 @@ def _run(words: list[str]) -> int:
     if "data" not in arguments:
         return int(command.run(arguments))
     arguments.data = arguments.data.expanduser().resolve()
-    with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", *EDITING_COMMANDS}):  # Those commands take no --data.
+    with hints.naming(arguments.data, set(known) - {*SCRIPTS, "broker", "console", *EDITING_COMMANDS}):  # Those take no --data.
         return int(command.run(arguments))
 
 

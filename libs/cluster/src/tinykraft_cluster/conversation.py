@@ -10,13 +10,14 @@ from typing import Generic, TypeVar
 
 from tinykraft_wire.client.exchange import LoginFailed, RequestFailed
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
-from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft_cluster.connection import Connection, refresh
 
 Address = tuple[str, int]
 T = TypeVar("T")
 Query = Callable[[Connection], Awaitable[T]]
+_DENIALS = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
 class NoResponse(Exception):
@@ -24,12 +25,24 @@ class NoResponse(Exception):
 
     - `hangs`: the query timed out. A broker whose process is dead refuses the connection instead.
     - `refused`: a password or certificate was not accepted, so a retry will not help.
+    - `denied`: the ACLs do not allow the query.
     """
 
-    def __init__(self, reason: str, *, hangs: bool = False, refused: bool = False) -> None:
+    def __init__(self, reason: str, *, hangs: bool = False, refused: bool = False, denied: bool = False) -> None:
         super().__init__(reason)
         self.hangs = hangs
         self.refused = refused
+        self.denied = denied
+
+
+async def unless_denied(response: Awaitable[T]) -> T | None:
+    """Return the result of a query, or None if the ACLs do not allow it."""
+    try:
+        return await response
+    except KafkaError as error:
+        if error.code in _DENIALS:
+            return None
+        raise
 
 
 class Conversation:
@@ -61,7 +74,8 @@ class Conversation:
         except LoginFailed as error:
             raise NoResponse(f"cannot log in at {host}:{port}: {error}", refused=True) from error
         except (OSError, RequestFailed, KafkaError) as error:
-            raise NoResponse(f"{host}:{port} does not answer: {error}") from error
+            denied = isinstance(error, KafkaError) and error.code in _DENIALS
+            raise NoResponse(f"{host}:{port} does not answer: {error}", denied=denied) from error
 
     async def _connected(self) -> Connection:
         async with self._connecting:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from servicekit.runtime import board_mode, environment
 from servicekit.settings import *
+from tinykraft_wire.client.security import ClientSecurity
 
 from board_web.deployment import (
     control,
@@ -101,7 +102,10 @@ TEMPLATES = [
         },
     }
 ]
-DATABASES = {"default": environment.database()}
+# Whether this process is `./board console`, which shows any cluster and has no board behind it.
+CONSOLE_IS_STANDALONE = os.environ.get("DJANGO_SETTINGS_MODULE") == "board_web.standalone.settings"
+CONSOLE_SECURITY: ClientSecurity | None = None  # That command sets it from --command-config.
+DATABASES = {} if CONSOLE_IS_STANDALONE else {"default": environment.database()}
 # Publishing an event must not auto-create its topic, which would have too few partitions and would delete old events.
 OUTBOX_CREATES_TOPICS = False
 REPUBLISH = "board_web.republishing.PUBLISHER"  # Describes how to publish the database's state to Kafka again.

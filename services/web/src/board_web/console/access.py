@@ -66,6 +66,8 @@ def _is_at_this_machine(request: HttpRequest) -> bool:
 
 def is_public(request: HttpRequest) -> bool:
     """Return whether the console is open to this visitor without a staff account."""
+    if settings.CONSOLE_IS_STANDALONE:  # Its middleware admits only visitors on this machine.
+        return True
     # No public console if any board is private: even without texts, the records reveal what happens to private posts, and when.
     if not reader.scope().policy.is_public or mode.is_club():
         return False
@@ -131,6 +133,7 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 def console(request: HttpRequest) -> dict[str, Any]:
     """Context processor that tells templates whether to link to the console. In club mode they do not, even for staff."""
     return {
+        "is_standalone": False,
         "may_read_console": lambda: may_read(request),
         "offers_console": lambda: _offers_console(request),
         "shows_kafka": lambda: not mode.is_club() and shows_kafka(request),

@@ -9,7 +9,9 @@ import logging
 from collections.abc import Awaitable, Iterable
 from typing import TypeVar
 
+from django.conf import settings
 from servicekit.runtime.kafka_config import client_file
+from tinykraft_cluster import command_options
 from tinykraft_cluster.conversation import NoResponse, Query, ask_once
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.client.client_file import ClientFileError
@@ -20,8 +22,14 @@ TIMEOUT_SECONDS = 2.0
 T = TypeVar("T")
 
 
+class ReadDenied(Exception):
+    """The Kafka user of `./board console` may describe a topic, but not read it."""
+
+
 def security() -> ClientSecurity:
     """Return the TLS and SASL settings of the file BOARD_KAFKA_CONFIG, or PLAINTEXT if this client cannot use them."""
+    if settings.CONSOLE_SECURITY is not None:
+        return settings.CONSOLE_SECURITY
     try:
         return file.security if (file := client_file()) else PLAINTEXT
     except ClientFileError as error:
@@ -48,9 +56,12 @@ async def _ask_or_none(cluster: Cluster, node_id: int, request: Query[T]) -> T |
     # A broker that hung in the last snapshot would cost the page another timeout.
     if broker is None or broker.hangs:
         return None
-    response: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())
+    timeout_seconds = command_options.TIMEOUT_SECONDS if settings.CONSOLE_IS_STANDALONE else TIMEOUT_SECONDS
+    response: Awaitable[T] = ask_once((broker.host, broker.port), request, timeout_seconds, security())
     try:
         return await response
     except NoResponse as error:
+        if error.denied and settings.CONSOLE_IS_STANDALONE:
+            raise ReadDenied from error
         log.warning("a part of the page is missing: %s", error)
         return None

@@ -15,6 +15,7 @@ from typing import TypeVar
 from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_TEXTS, poll_text
+from django.conf import settings
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Excerpt, Marker, Outcome, Unreadable
@@ -176,6 +177,8 @@ def event_of(topic: str, record: Record) -> Envelope | None:
 
 def _readable(events: Sequence[Envelope]) -> Readable:
     """Fetch the events' posts and comments concurrently. Whatever a service does not return counts as unreadable."""
+    if settings.CONSOLE_IS_STANDALONE:
+        return Readable()
     articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))  # `part` runs it in a thread.
     comments = part(lambda: _by_id(board.comment_states, _ids(events, "comment_id")))
     return Readable(_result_or_empty(articles), _result_or_empty(comments))

@@ -1,6 +1,7 @@
 """Finds the Celery queues in the Kafka cluster by their topic names, and counts their tasks for the console.
 
 The console's periodic snapshots of the cluster lack the counts, so `tinykraft_celery`, our Celery transport for Kafka, reads them
+from django.conf import settings
 from the queues' records on demand. Concurrent viewers share one count, and a page waits at most TIMEOUT_SECONDS for it. Task
 arguments never leave this module.
 """
@@ -46,7 +47,7 @@ class Row:
 
 def has_tasks(topic: str) -> bool:
     """Return whether the topic's records may contain task arguments."""
-    return _TOPIC.fullmatch(topic) is not None
+    return not settings.CONSOLE_IS_STANDALONE and _TOPIC.fullmatch(topic) is not None
 
 
 class _Counter:

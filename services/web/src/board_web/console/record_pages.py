@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
@@ -54,7 +55,7 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     }
     if response is not None:  # None if the partition's leader does not respond.
         excerpt, nearest = response
-        for_staff = shows_raw(request, topic) and not is_live
+        for_staff = shows_raw(request, topic) and (settings.CONSOLE_IS_STANDALONE or not is_live)
         entries = contents.entries(topic, excerpt.records, for_staff=for_staff)
         entries = [contents.with_outcome(entry, excerpt) for entry in entries]
         # The last stable offset, if an open transaction holds it back.
@@ -65,6 +66,8 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
 
 def shows_raw(request: HttpRequest, topic: str) -> bool:
     """Return whether this reader sees raw keys, values and headers. Staff do, except for the arguments of Celery tasks."""
+    if settings.CONSOLE_IS_STANDALONE:  # There, the ACLs of the cluster decide.
+        return True
     return is_staff(request) and not queues.has_tasks(topic)
 
 

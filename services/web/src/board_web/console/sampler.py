@@ -43,9 +43,9 @@ class Sampler:
 
     name = "cluster sampler"
 
-    def __init__(self, *, leader_only: bool = False) -> None:
+    def __init__(self, *, leader_only: bool = False, valkey: Redis | None = None) -> None:
         self._leader_only = leader_only
-        self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
+        self._valkey: Redis = valkey or snapshot_store.connect(settings.VALKEY_URL)
         self._recorder = Recorder(self._valkey)
         self._last: Snapshot | None = None
         self._stored_ms = 0  # The wall-clock time of the last stored snapshot. The times below are monotonic.

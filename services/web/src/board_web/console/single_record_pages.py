@@ -8,6 +8,7 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
+from django.conf import settings
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
@@ -72,7 +73,7 @@ def _in_format(entry: contents.Entry, record: Record, name: str) -> contents.Ent
 
 
 def _dead_letter(cluster: Cluster, partition: Partition, record: Record) -> dict[str, Any]:
-    if not partition.topic.endswith(dead_letters.SUFFIX):
+    if settings.CONSOLE_IS_STANDALONE or not partition.topic.endswith(dead_letters.SUFFIX):
         return {}
     letter = dead_letters.letter_of(partition, record, cluster.groups)
     return {"letter": letter, "decision": dead_letters.decision_of(letter)}

@@ -10,6 +10,7 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
+from typing import cast
 
 from django.conf import settings
 from django.core.exceptions import BadRequest
@@ -20,7 +21,7 @@ from tinykraft_cluster.changes import Change
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
 from tinykraft_cluster.values import Cluster, Group, Quorum
 
-from board_web.console import snapshot_store
+from board_web.console import memory_store, snapshot_store
 
 # The lag history has the highest lag of each interval of this length, for the last ten minutes.
 LAG_SECONDS = 5
@@ -93,7 +94,16 @@ def _valkey(url: str) -> Redis:
 
 def valkey() -> Redis:
     """Return the client with which this process's pages read snapshots and the history of offsets."""
+    if settings.CONSOLE_IS_STANDALONE:
+        return cast("Redis", memory_store.sorted_sets)
     return _valkey(settings.VALKEY_URL)
+
+
+def _stored(at_ms: int | None) -> snapshot_store.Stored | None:
+    """Return the stored snapshot of this time, or the current one."""
+    if settings.CONSOLE_IS_STANDALONE:
+        return memory_store.snapshots.at(at_ms)
+    return snapshot_store.newest(valkey()) if at_ms is None else snapshot_store.at(valkey(), at_ms)
 
 
 def shown(request: HttpRequest) -> Snapshot:
@@ -104,7 +114,7 @@ def shown(request: HttpRequest) -> Snapshot:
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
     try:
-        found = snapshot_store.newest(valkey()) if at_ms is None else snapshot_store.at(valkey(), at_ms)
+        found = _stored(at_ms)
         if found is None:
             raise Unavailable("nobody has looked at the cluster; does the worker of this service run?")
         snapshot = decode(found.data)
@@ -123,7 +133,7 @@ def shown(request: HttpRequest) -> Snapshot:
 def past(at_ms: int) -> Snapshot | None:
     """Return the snapshot at this time, or else the oldest one. Return None if there is none."""
     try:
-        found = snapshot_store.at(valkey(), at_ms)
+        found = _stored(at_ms)
         return None if found is None else decode(found.data)
     except (RedisError, ValueError):
         return None

@@ -19,8 +19,8 @@ from board_web.console import (
 )
 
 app_name = "console"
-urlpatterns = [
-    path("v1/console/groups", declare(Rule.SITE, api.GroupsView.as_view()), name="api-groups"),
+# These pages apply to any cluster, so `./board console` serves them too.
+cluster_patterns = [
     path("console", declare(Rule.SITE, views.show_map), name="map"),
     path("console/topics", declare(Rule.SITE, topic_pages.show_all), name="topics"),
     path("console/topics/<str:topic>", declare(Rule.SITE, topic_pages.show), name="topic"),
@@ -32,9 +32,13 @@ urlpatterns = [
     path("console/groups/<path:group>", declare(Rule.SITE, group_pages.show), name="group"),
     path("console/history", declare(Rule.SITE, group_pages.show_history), name="history"),
     path("console/chart.js", declare(Rule.SITE, chart_library.serve), name="chart-library"),
-    path("console/queues", declare(Rule.SITE, queue_pages.show), name="queues"),
     path("console/transactions", declare(Rule.SITE, transaction_pages.show), name="transactions"),
     path("console/quorum", declare(Rule.SITE, group_pages.show_quorum), name="quorum"),
+]
+urlpatterns = [
+    *cluster_patterns,
+    path("v1/console/groups", declare(Rule.SITE, api.GroupsView.as_view()), name="api-groups"),
+    path("console/queues", declare(Rule.SITE, queue_pages.show), name="queues"),
     path("console/journey/<id:article_id>", declare(Rule.SITE, journey_pages.show), name="journey"),
     path("console/outbox", declare(Rule.SITE, dead_letter_pages.show_outbox), name="outbox"),
     path("console/dead-letters", declare(Rule.SITE, dead_letter_pages.show), name="dead-letters"),

@@ -1,6 +1,7 @@
 """The console's front page: a diagram of the event flow, a map of partitions and brokers, and the cluster's recent changes."""
 
 from board_events.topics import TOPICS
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
@@ -15,7 +16,9 @@ def show_map(request: HttpRequest) -> HttpResponse:
     """Show the map, with `?topic=` only for the topics whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()  # Empty means the default topics.
-    unsent = {} if "at" in request.GET else outboxes.counts.get()  # The outboxes have no history.
+    has_outboxes = not settings.CONSOLE_IS_STANDALONE and "at" not in request.GET  # The outboxes have no history.
+    unsent = outboxes.counts.get() if has_outboxes else {}
+    charted_topics = {topic for topic, _ in snapshot.cluster.partitions} if settings.CONSOLE_IS_STANDALONE else TOPICS
     context = {
         "snapshot": snapshot,
         "diagram": diagram.draw(snapshot.cluster, recent_samples(snapshot), unsent),
@@ -30,6 +33,6 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "trouble": descriptions.trouble(snapshot),  # A sentence about the most serious problem, or empty.
         # The recent changes as sentences. Lazy, because the template caches this part until there is a new change.
         "lines": lambda: descriptions.lines(snapshot),
-        "groups": maps.readers(snapshot.cluster, TOPICS),  # The consumer groups of the board's own topics.
+        "groups": maps.readers(snapshot.cluster, charted_topics),
     }
     return render(request, "console/map.html", context)

@@ -1,7 +1,11 @@
-"""Serves the static files from their sources in debug mode, so that a saved style or script shows at the next page load."""
+"""Serves the static files from their sources in debug mode, so that a saved style or script shows at the next page load.
+
+`./board console` uses it too, with a cache, because collecting the files would delay its start.
+"""
 
 import mimetypes
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any
 
 from django.conf import settings
@@ -11,17 +15,19 @@ from django.http import HttpRequest, HttpResponse, HttpResponseNotFound
 from board_web.pages.storage import BUNDLES, bundle
 
 EDITORS_FILES = [".*", "*~", "#*"]
+FILES_CACHED = 32
 
 
 class SourceFilesMiddleware:
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response
+        self._read = lru_cache(FILES_CACHED if settings.CONSOLE_IS_STANDALONE else 0)(_read)
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         if not request.path.startswith(settings.STATIC_URL):
             return self._get_response(request)
         name = request.path.removeprefix(settings.STATIC_URL)
-        content = _read(name)
+        content = self._read(name)
         if content is None:
             return HttpResponseNotFound("There is no such static file.\n", content_type="text/plain")
         content_type = mimetypes.guess_type(name)[0] or "application/octet-stream"

@@ -56,6 +56,7 @@ def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collectio
     earlier_maps = sum(name.startswith("map") for name in noted(request))  # `noted` names the live elements rendered so far.
     return {
         "request": request,
+        "is_standalone": settings.CONSOLE_IS_STANDALONE,
         "map": table,
         "rows": mark_safe("".join(_row(row, language) for row in table.rows)),  # noqa: S308 - _row escapes the topic
         "listed": listed(table.folded),

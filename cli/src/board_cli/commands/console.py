@@ -1,0 +1,18 @@
+"""`./board console`: serve the console's pages for any Kafka cluster, without a board. The server is `board_web.standalone`."""
+
+import argparse
+import os
+import sys
+
+
+def run(arguments: argparse.Namespace) -> int:
+    command = [sys.executable, "-P", "-m", "board_web.standalone", str(arguments.port), arguments.bootstrap_server]
+    if arguments.command_config is not None:
+        command.append(arguments.command_config)
+    environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}
+    os.execve(sys.executable, command, environment)
+
+
+def _configures_a_board(variable: str) -> bool:
+    """A shell may have the variables of a board, such as its public URL. They must not change who can reach this console."""
+    return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "VALKEY_")) or variable.endswith("_URL")
