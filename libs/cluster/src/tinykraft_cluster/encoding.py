@@ -9,7 +9,7 @@ from typing import Any
 
 from tinykraft_cluster import changes
 from tinykraft_cluster.changes import Change
-from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
+from tinykraft_cluster.values import Broker, Cluster, Denial, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 Json = Any
 # Most of a snapshot is unchanged since the last one, so its objects are cached instead of being built again.
@@ -24,8 +24,8 @@ def plain(value: object) -> Json:
     """Convert a snapshot, a part of one, or a change to a tuple of its fields. A change's tuple begins with its class name."""
     if isinstance(value, Cluster):
         maps = (tuple(mapping.values()) for mapping in (value.brokers, value.partitions, value.groups, value.transactions))
-        share_groups = tuple(value.share_groups.values())
-        return (value.cluster_id, value.quorum, value.groups_complete, *maps, value.transactions_complete, share_groups)
+        newer_fields = value.transactions_complete, tuple(value.share_groups.values()), value.denied
+        return (value.cluster_id, value.quorum, value.groups_complete, *maps, *newer_fields)
     fields = tuple(vars(value).values())
     return (type(value).__name__, *fields) if type(value).__name__ in KINDS else fields
 
@@ -34,9 +34,10 @@ def cluster_of(found: Json) -> Cluster:
     """Rebuild a snapshot from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *newer_fields = found
-        # Snapshots of earlier releases have no fields for transactions or share groups.
+        # Snapshots of earlier releases have no fields for transactions, share groups or denials.
         transactions, transactions_complete = newer_fields[:2] or ([], False)
-        (share_groups,) = newer_fields[2:] or ([],)
+        (share_groups,) = newer_fields[2:3] or ([],)
+        (denied,) = newer_fields[3:] or ([],)
         return Cluster(
             cluster_id,
             {row[0]: Broker(*row) for row in brokers},  # The first field of a broker, group or transaction is its id.
@@ -52,15 +53,17 @@ def cluster_of(found: Json) -> Cluster:
             {row[0]: Transaction(*row) for row in _frozen(transactions)},
             transactions_complete,
             {row[0]: _group(*row) for row in share_groups},
+            tuple(Denial(*row) for row in denied),
         )
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error
 
 
 def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *newer_fields: Json) -> Group:
-    """Rebuild a group from its row. `newer_fields` has the group's type and epoch, which rows of earlier releases lack."""
+    """Rebuild a group from its row. `newer_fields` has the fields from `type` on, which rows of earlier releases lack."""
     group_members = tuple(_member(*row) for row in _frozen(members))
-    return Group(group_id, state, coordinator, group_members, tuple(_position(*row) for row in positions), *newer_fields)
+    group_positions = tuple(_position(*row) for row in positions)
+    return Group(group_id, state, coordinator, group_members, group_positions, *map(_frozen, newer_fields))
 
 
 def change_of(found: Json) -> Change:

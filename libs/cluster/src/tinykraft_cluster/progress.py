@@ -6,10 +6,10 @@ are compared. Only commits are visible from outside, so a consumer that commits 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from enum import StrEnum
 
 from tinykraft_cluster.samples import WINDOW_MS, Sample, Window, latest_window, partition_name, partition_names
 from tinykraft_cluster.values import Group, Position, total_lag
+from tinykraft_cluster.verdicts import Cause, Status, Verdict, severity_of
 
 # The first two are states of the classic protocol, and the others of KIP-848's.
 REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
@@ -21,22 +21,17 @@ FEW_RECORDS = 10
 RECENT_MS = 2 * WINDOW_MS
 
 
-class Status(StrEnum):
-    CAUGHT_UP = "caught_up"
-    CATCHING_UP = "catching_up"
-    FALLING_BEHIND = "falling_behind"
-    STUCK = "stuck"
-    REBALANCING = "rebalancing"
-    NO_MEMBERS = "no_members"
-    UNKNOWN = "unknown"  # The lag is unknown, or there are too few samples to see its trend.
-
-
 @dataclass(frozen=True)
 class Progress:
     """A group's status, and the figures behind it. The rates are None until there are two samples.
 
     - `seconds_left`: for a group that is catching up, the time until its lag is zero at the present rates.
-    - `stuck_at`: for a stuck group, the position that does not advance. Its committed offset is that of the next record.
+    - `stuck_at`: for a stuck group, the position that does not advance.
+    - `cause`, `cause_at`: the reason for the status, and the position that shows it.
+    - `partitions`: a verdict for each position. `waited_seconds` and `stuck_in_seconds` are those of the worst.
+    - `commit_seconds`: about how long records wait for the group's next commit, or None until two commits were seen.
+    - `deleted_unread`: the part of the lag that is before the start of the logs.
+    - `missing_topics`: the group's topics that do not exist, or that this client may not describe.
     """
 
     status: Status
@@ -45,6 +40,24 @@ class Progress:
     consumed_per_second: float | None = None
     seconds_left: float | None = None
     stuck_at: Position | None = None
+    cause: Cause | None = None
+    cause_at: Position | None = None
+    partitions: tuple[Verdict, ...] = ()
+    commit_seconds: float | None = None
+    waited_seconds: float | None = None
+    stuck_in_seconds: float | None = None
+    deleted_unread: int = 0
+    missing_topics: tuple[str, ...] = ()
+
+    @property
+    def severity(self) -> int:
+        """A number for sorting, which is higher for worse news. A group without members is harmless while nothing waits."""
+        is_unused = self.status == Status.NO_MEMBERS and not self.lag
+        return severity_of(Status.CAUGHT_UP if is_unused else self.status, self.cause)
+
+    @property
+    def is_in_trouble(self) -> bool:
+        return self.severity >= severity_of(Status.NO_MEMBERS)
 
 
 def assess(group: Group, samples: Sequence[Sample]) -> Progress:

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 TopicPartition = tuple[str, int]
 CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"  # Types of groups, as Kafka names them.
 WITHOUT_MEMBERS = ("Empty", "Dead")  # The states of a group that has no members.
+# The first two are states of the classic protocol, and the others of KIP-848's.
+REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 METADATA_LAG_MAX = 10  # A healthy follower of the quorum lacks at most this many metadata records, which are in flight.
 
 
@@ -118,7 +120,9 @@ class Position:
     - `member`, `host`: the member that the partition is assigned to, or None if it is unassigned.
     - `seconds_behind`: the age of the first uncommitted record, or None if that record was not read.
     - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
-      count as lag.
+      count as lag. For a share group, `committed` is the start offset, and this counts the finished records after it.
+    - `log_start`, `last_stable`: those of the partition.
+    - `is_compacted`: whether the topic is compacted. It is None unless the lag is large and the topic's settings can be read.
     """
 
     group: str
@@ -130,6 +134,25 @@ class Position:
     host: str | None = None
     seconds_behind: float | None = None
     skipped: int = 0
+    # These describe the log and not the group's place in it, so comparisons ignore them.
+    log_start: int | None = field(default=None, compare=False)
+    last_stable: int | None = field(default=None, compare=False)
+    is_compacted: bool | None = field(default=None, compare=False)
+
+    @property
+    def next_offset(self) -> int:
+        """The first offset that the group has not committed and that has not been deleted."""
+        return max(self.committed or 0, self.log_start or 0)
+
+    @property
+    def deleted_unread(self) -> int:
+        """The number of offsets between the committed offset and the start of the log. They are part of `lag`."""
+        return 0 if self.committed is None else self.next_offset - self.committed
+
+    @property
+    def past_end(self) -> int:
+        """By how much the committed offset exceeds the log end. A brief excess is normal, because the end is read first."""
+        return 0 if self.committed is None or self.log_end is None else max(0, self.committed - self.log_end)
 
     @property
     def lag(self) -> int | None:
@@ -154,9 +177,10 @@ class Group:
     """A consumer group or share group. `type` is `classic`, `consumer` (KIP-848) or `share` (KIP-932).
 
     - `coordinator`: the id of the broker that coordinates the group.
-    - `positions`: one for each partition that is assigned or has a committed offset. A share group has none.
+    - `positions`: one for each partition that is assigned or has a committed offset.
     - `epoch`: rises with each change of members or subscriptions. It is None for a classic group, because no API reports its
       generation.
+    - `missing_topics`: the topics of its subscriptions and positions that do not exist, or that this client may not describe.
     """
 
     group_id: str
@@ -166,6 +190,7 @@ class Group:
     positions: tuple[Position, ...] = ()
     type: str = CLASSIC
     epoch: int | None = None
+    missing_topics: tuple[str, ...] = ()
 
     @property
     def member_count(self) -> int | None:
@@ -191,6 +216,15 @@ class Transaction:
     partitions: tuple[TopicPartition, ...] = ()
 
 
+@dataclass(frozen=True, order=True)
+class Denial:
+    """A permission that this client lacks, such as `Denial("Read", "topic", "orders")`. The cluster has no name."""
+
+    operation: str
+    resource: str
+    name: str = ""
+
+
 @dataclass(frozen=True)
 class Cluster:
     """One snapshot of a cluster.
@@ -202,6 +236,7 @@ class Cluster:
     - `groups_complete`: False while a coordinator is loading or does not respond. Groups may then be missing.
     - `transactions`: the open transactions, by transactional id.
     - `transactions_complete`: False for the same reasons, and when a coordinator cannot list its transactions or has too many.
+    - `denied`: what the brokers refused. They leave the topics and groups that a client may not describe out of their lists.
     """
 
     cluster_id: str = ""
@@ -213,6 +248,7 @@ class Cluster:
     transactions: Mapping[str, Transaction] = field(default_factory=dict)
     transactions_complete: bool = False
     share_groups: Mapping[str, Group] = field(default_factory=dict)
+    denied: tuple[Denial, ...] = ()
 
     @property
     def alive(self) -> tuple[int, ...]:

@@ -1,0 +1,78 @@
+"""What `progress.assess` says about one partition of a group: a status, and its cause."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from tinykraft_cluster.values import Position
+
+
+class Status(StrEnum):
+    CAUGHT_UP = "caught_up"
+    CATCHING_UP = "catching_up"
+    FALLING_BEHIND = "falling_behind"
+    STUCK = "stuck"
+    REBALANCING = "rebalancing"
+    NO_MEMBERS = "no_members"
+    UNKNOWN = "unknown"  # The evidence is not enough. The cause says what is missing.
+
+
+class Cause(StrEnum):
+    """The reason for a status. Later releases may add more."""
+
+    BLOCKED = "blocked"  # A record has waited much longer than the group's commits usually take.
+    UNASSIGNED = "unassigned"  # Records wait in a partition that no member reads.
+    OPEN_TRANSACTION = "open_transaction"  # The group has read up to the last stable offset.
+    NO_COMMIT = "no_commit"  # An assigned partition has records, but no committed offset.
+    RECORDS_DELETED = "records_deleted"  # The committed offset is before the start of the log.
+    OFFSET_PAST_END = "offset_past_end"  # The committed offset is after the end of the log.
+    TOPIC_MISSING = "topic_missing"  # A topic does not exist, or this client may not describe it.
+    COMMITS_STOPPED = "commits_stopped"  # A consumer that committed without joining the group has stopped or is blocked.
+    OFFSETS_MOVED = "offsets_moved"  # The offsets moved once without members, by a reset or by such a consumer.
+    COMPACTED = "compacted"  # The topic is compacted, so fewer records may wait than the lag says.
+    BUSY_MEMBER = "busy_member"  # The member is reading the backlog of another partition.
+    AWAITING_COMMIT = "awaiting_commit"  # Records wait, and the next commit is not overdue yet.
+    MEASURING = "measuring"  # More samples or commits are needed to see a trend.
+    NO_PARTITIONS = "no_partitions"  # The group has neither an assignment nor an offset.
+    NO_RESPONSE = "no_response"  # A partition's leader or the group's coordinator does not respond.
+
+
+# These causes need somebody's attention, even if the status alone does not.
+_FAULTS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
+_BEST_TO_WORST = (
+    Status.CAUGHT_UP,
+    Status.UNKNOWN,
+    Status.CATCHING_UP,
+    Status.REBALANCING,
+    Cause.NO_RESPONSE,
+    Status.NO_MEMBERS,
+    *_FAULTS,
+    Status.FALLING_BEHIND,
+    Status.STUCK,
+)
+_RANKS: dict[Status | Cause | None, int] = {finding: rank for rank, finding in enumerate(_BEST_TO_WORST)}
+
+
+def severity_of(status: Status, cause: Cause | None = None) -> int:
+    """Return a number for sorting, which is higher for worse news."""
+    return max(_RANKS[status], _RANKS.get(cause, 0))
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """The status of a group in one partition.
+
+    - `waited_seconds`: for how long records were seen to wait at the committed offset.
+    - `stuck_in_seconds`: the time after which the partition is called stuck, unless the group commits.
+    - `deleted_unread`: the number of offsets that were deleted before the group committed them.
+    """
+
+    position: Position
+    status: Status
+    cause: Cause | None = None
+    waited_seconds: float | None = None
+    stuck_in_seconds: float | None = None
+    deleted_unread: int = 0
+
+    @property
+    def severity(self) -> int:
+        return severity_of(self.status, self.cause)
