@@ -8,10 +8,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
+from tinykraft_cluster.group_details import ShareOffset, ShareOffsets
 from tinykraft_cluster.queries import Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
-from tinykraft_cluster.values import SHARE, Group, Partition, Position, TopicPartition, Transaction
+from tinykraft_cluster.values import SHARE, Group, Member, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
@@ -134,11 +135,41 @@ def with_groups(
 
 
 def with_share_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Group]:
-    return {
-        name: Group(name, group.state, node_id, group.members, (), SHARE, group.epoch)
-        for name, (group, node_id) in _coordinated(partitions, reports)
-        if group.type == SHARE
-    }
+    """Return the share groups by id, still without their offsets."""
+    groups = _coordinated(partitions, reports)
+    return {name: _group(group, node_id, partitions, {}) for name, (group, node_id) in groups if group.type == SHARE}
+
+
+def with_share_offsets(group: Group, partitions: Mapping[TopicPartition, Partition], offsets: ShareOffsets) -> Group:
+    """Give a share group its positions. `offsets` is the response of its coordinator."""
+    assigned = {(position.topic, position.partition): position for position in group.positions}
+    known = offsets.get(group.group_id, dict.fromkeys(assigned))
+    positions = []
+    for key in sorted(assigned.keys() | (known.keys() & partitions.keys())):
+        position = assigned.get(key) or _position(group.group_id, key, None, partitions[key])
+        positions.append(_with_share_offset(position, known[key]) if key in known else position)
+    return replace(group, positions=tuple(positions))
+
+
+def _with_share_offset(position: Position, offset: ShareOffset | None) -> Position:
+    if offset is None or position.log_end is None:
+        return replace(position, log_end=None)
+    if offset.start < 0:
+        return position
+    if offset.lag < 0:
+        return replace(position, committed=offset.start)
+    # The broker measured the lag after the log's end was read, so the log may have grown.
+    log_end = max(position.log_end, offset.start + offset.lag)
+    return replace(position, committed=offset.start, log_end=log_end, skipped=log_end - offset.start - offset.lag)
+
+
+def with_compaction(groups: Mapping[str, Group], compacted: Mapping[str, bool | None]) -> dict[str, Group]:
+    """Mark the positions in compacted topics."""
+
+    def marked(position: Position) -> Position:
+        return replace(position, is_compacted=True) if compacted.get(position.topic) else position
+
+    return {name: replace(group, positions=tuple(map(marked, group.positions))) for name, group in groups.items()}
 
 
 def _coordinated(
@@ -148,7 +179,8 @@ def _coordinated(
     coordinators = {partition.leader for partition in partitions.values() if partition.topic == OFFSETS_TOPIC}
     # A broker that has hung may still report its former groups. Current coordinators sort last, so their entries win.
     sorted_reports = sorted(reports, key=lambda report: report.node_id in coordinators)
-    return sorted({group.group_id: (group, report.node_id) for report in sorted_reports for group in report.groups or ()}.items())
+    groups = [(group, report.node_id) for report in sorted_reports for group in report.groups or () if not group.is_denied]
+    return sorted({group.group_id: (group, node_id) for group, node_id in groups}.items())
 
 
 def with_skips(
@@ -178,6 +210,21 @@ def _group(
         age = None
         if partition is not None and committed is not None and log_end is not None:
             age = ages.get(_next_record(partition, committed)) if committed < log_end else 0.0
-        member, host = (None, None) if owner is None else (owner.member_id, owner.host)
-        positions.append(Position(group.group_id, *key, committed, log_end, member, host, age))
-    return Group(group.group_id, group.state, coordinator, group.members, tuple(positions), group.type, group.epoch)
+        positions.append(_position(group.group_id, key, committed, partition, owner, age))
+    topics = group.subscribed | {position.topic for position in positions if position.log_end is None}
+    missing = tuple(sorted(topic for topic in topics if (topic, 0) not in partitions))
+    return Group(group.group_id, group.state, coordinator, group.members, tuple(positions), group.type, group.epoch, missing)
+
+
+def _position(
+    group_id: str,
+    key: TopicPartition,
+    committed: int | None,
+    log: Partition | None,
+    owner: Member | None = None,
+    age: float | None = None,
+) -> Position:
+    member, host = (None, None) if owner is None else (owner.member_id, owner.host)
+    if log is None:
+        return Position(group_id, *key, committed, None, member, host)
+    return Position(group_id, *key, committed, log.log_end, member, host, age, 0, log.log_start, log.last_stable)

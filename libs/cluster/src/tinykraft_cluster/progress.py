@@ -1,24 +1,38 @@
 """Explains a consumer group's lag: whether the group keeps up, and if it does not, why.
 
-One lag figure cannot tell that, because a healthy group on a busy topic always has some. So the offsets of the last ten seconds
-are compared. Only commits are visible from outside, so a consumer that commits more rarely than that seems stuck in between.
+One lag figure cannot tell that, because a healthy group on a busy topic always has some. `assess` takes four steps:
+
+1. It sums up what the samples show about each partition (`evidence`).
+2. It learns how long the group's records usually wait for a commit (`rhythm`).
+3. It judges each partition: is there something to read, is the commit overdue, and did the last commits leave a backlog?
+4. It gives the group the status of its worst partition.
 """
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
-from tinykraft_cluster.samples import WINDOW_MS, Sample, Window, latest_window, partition_name, partition_names
-from tinykraft_cluster.values import Group, Position, total_lag
+from tinykraft_cluster.evidence import COMMIT_SECONDS, NO_OWNER, WINDOW_MS, Checkpoint, Evidence, Track, advance
+from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, rhythm_of, timeout_after, usual_wait_ms
+from tinykraft_cluster.samples import SPAN_MIN_MS, Sample, Window, evidence_of, latest_window, partition_name, reading_of
+from tinykraft_cluster.values import REBALANCING_STATES, SHARE, Group, Position, total_lag
 from tinykraft_cluster.verdicts import Cause, Status, Verdict, severity_of
 
-# The first two are states of the classic protocol, and the others of KIP-848's.
-REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
-# A consumer with Kafka's default settings commits a record within this time after it has read it.
-COMMIT_SECONDS = 6.0
+__all__ = ["COMMIT_SECONDS", "FEW_RECORDS", "REBALANCING_STATES", "RECENT_MS", "Cause", "Progress", "Status", "Verdict", "assess"]
+
 # A new record's age is unknown until it has been fetched. Up to this many such records are no backlog.
 FEW_RECORDS = 10
-# `assess` ignores older samples. This leaves room for a full window if samples are taken only every few seconds.
-RECENT_MS = 2 * WINDOW_MS
+# `assess` ignores older samples. A caller keeps this much history, unless it uses `samples.with_evidence`.
+RECENT_MS = 900_000
+# The longest wait at default settings: the commit interval of Kafka Streams, and the lock of a share group's record.
+_DEFAULT_WAIT_MS = 30_000
+# A log's end is read before the committed offset, so only an excess that lasts this long is real.
+_PAST_END_MS = 3000
+# A partition waits at most this long for its member to read another's backlog.
+_BUSY_MAX_MS = 300_000
+
+_Finding = tuple[Status, Cause | None]
 
 
 @dataclass(frozen=True)
@@ -29,7 +43,7 @@ class Progress:
     - `stuck_at`: for a stuck group, the position that does not advance.
     - `cause`, `cause_at`: the reason for the status, and the position that shows it.
     - `partitions`: a verdict for each position. `waited_seconds` and `stuck_in_seconds` are those of the worst.
-    - `commit_seconds`: about how long records wait for the group's next commit, or None until two commits were seen.
+    - `commit_seconds`: about how long records wait for the group's next commit, or None until one was seen.
     - `deleted_unread`: the part of the lag that is before the start of the logs.
     - `missing_topics`: the group's topics that do not exist, or that this client may not describe.
     """
@@ -60,82 +74,238 @@ class Progress:
         return self.severity >= severity_of(Status.NO_MEMBERS)
 
 
+class _Rates(NamedTuple):
+    """Records per second."""
+
+    produced: float
+    consumed: float
+
+
 def assess(group: Group, samples: Sequence[Sample]) -> Progress:
     """Return the progress of a group in a snapshot. `samples` are ordered from old to new, and end at about that snapshot."""
-    progress = Progress(Status.UNKNOWN, total_lag(group.positions))
-    window = latest_window(_comparable(group, samples))
-    if window is not None:
-        partitions = partition_names(group)
-        produced = window.per_second(window.produced(partitions))
-        consumed = window.per_second(window.consumed(group.group_id, partitions))
-        progress = replace(progress, produced_per_second=produced, consumed_per_second=consumed)
-
-    if group.positions and all(position.log_end is None for position in group.positions):
-        return progress  # Nothing about the group is confirmed, so its members may be out of date too.
-    if group.state in REBALANCING_STATES:
-        return replace(progress, status=Status.REBALANCING)
-    if group.member_count == 0:
-        return replace(progress, status=Status.NO_MEMBERS)
-    if window is not None and (position := _stuck_position(group, window)):
-        return replace(progress, status=Status.STUCK, stuck_at=position)
-    progress = _with_trend(group, progress)
-    # Lag is not defined without a committed offset, so the records that arrive in such a partition may be unread.
-    uncommitted = [_name(position) for position in group.positions if position.committed is None]
-    may_hide_lag = progress.status == Status.CAUGHT_UP and window is not None and window.produced(uncommitted) > 0
-    return replace(progress, status=Status.UNKNOWN) if may_hide_lag else progress
-
-
-def _with_trend(group: Group, progress: Progress) -> Progress:
-    """Decide whether a working group has caught up, is catching up or is falling behind."""
-    lag, produced, consumed = progress.lag, progress.produced_per_second, progress.consumed_per_second
-    if lag is None:
-        is_empty = bool(group.positions) and all(position.log_end == 0 for position in group.positions)
-        return replace(progress, status=Status.CAUGHT_UP) if is_empty else progress
-    ages = [position.seconds_behind for position in group.positions if position.lag]
-    if not any(map(_is_late, group.positions)) and (None not in ages or lag <= FEW_RECORDS):
-        return replace(progress, status=Status.CAUGHT_UP)
-    if produced is None or consumed is None or produced == consumed == 0:
-        return progress
-    # Producers may give new records old timestamps, so the rates can also show that the lag is only what awaits its commit.
-    records_between_commits = min(produced, consumed) * COMMIT_SECONDS
-    if lag <= records_between_commits:
-        return replace(progress, status=Status.CAUGHT_UP)
-    if consumed > produced:
-        return replace(progress, status=Status.CATCHING_UP, seconds_left=lag / (consumed - produced))
-    return replace(progress, status=Status.FALLING_BEHIND)
+    recent = [sample for sample in samples if samples[-1].at_ms - sample.at_ms <= RECENT_MS]
+    assessment = _Assessment(group, evidence_of(group.group_id, recent), latest_window(recent))
+    verdicts = tuple(map(assessment.verdict, group.positions))
+    rates = _total(assessment.rates.values())
+    wait_ms = assessment.rhythm.wait_ms
+    progress = Progress(
+        Status.UNKNOWN,
+        total_lag(group.positions),
+        produced_per_second=None if rates is None else rates.produced,
+        consumed_per_second=None if rates is None else rates.consumed,
+        partitions=verdicts,
+        commit_seconds=None if wait_ms is None else wait_ms / 1000,
+        deleted_unread=sum(verdict.deleted_unread for verdict in verdicts),
+        missing_topics=group.missing_topics,
+    )
+    if verdicts:
+        progress = _with_worst(progress, max(verdicts, key=_urgency))
+    else:
+        status, cause = assessment.of_whole_group or (Status.UNKNOWN, Cause.NO_PARTITIONS)
+        progress = replace(progress, status=status, cause=cause)
+    if group.missing_topics and progress.status in (Status.CAUGHT_UP, Status.UNKNOWN):
+        return replace(progress, status=Status.UNKNOWN, cause=Cause.TOPIC_MISSING)
+    if progress.status == Status.CATCHING_UP and rates is not None and rates.consumed > rates.produced:
+        unread = sum(track.reading.unread for track in assessment.tracks.values())
+        return replace(progress, seconds_left=unread / (rates.consumed - rates.produced))
+    return progress
 
 
-def _comparable(group: Group, samples: Sequence[Sample]) -> list[Sample]:
-    """Return the recent samples since the group last started or stopped, so that a restarted group does not seem stuck."""
-    is_stable = group.state == "Stable"
-    comparable: list[Sample] = []
-    for sample in samples:
-        sampled_group = sample.groups.get(group.group_id)
-        if sampled_group is None or samples[-1].at_ms - sample.at_ms > RECENT_MS:
-            continue
-        if sampled_group.is_stable != is_stable:
-            comparable.clear()
-        elif None not in sampled_group.lags.values():  # Without a partition's end, too few records would seem to arrive.
-            comparable.append(sample)
-    return comparable
+def _urgency(verdict: Verdict) -> tuple[float, ...]:
+    """Order verdicts by severity. Among equals, one with a cause comes last, and then the one that has waited longest."""
+    return verdict.severity, verdict.cause is not None, verdict.waited_seconds or 0, verdict.position.seconds_behind or 0
 
 
-def _stuck_position(group: Group, window: Window) -> Position | None:
-    """Return a position that has had a record to read for a whole window and has not moved. The oldest record is preferred."""
-    if window.span_ms < WINDOW_MS:
+def _with_worst(progress: Progress, worst: Verdict) -> Progress:
+    return replace(
+        progress,
+        status=worst.status,
+        cause=worst.cause,
+        cause_at=worst.position if worst.cause or worst.status == Status.FALLING_BEHIND else None,
+        stuck_at=worst.position if worst.status == Status.STUCK else None,
+        waited_seconds=worst.waited_seconds,
+        stuck_in_seconds=worst.stuck_in_seconds,
+    )
+
+
+class _Assessment:
+    """Judges the partitions of one group, with the facts that they share."""
+
+    def __init__(self, group: Group, evidence: Evidence, window: Window | None) -> None:
+        self._group = group
+        self.tracks = _tracks(group, evidence)
+        self.rhythm = rhythm_of(self.tracks.values(), evidence.interval_ms)
+        self.rates = {name: self._rates(name, track, window) for name, track in self.tracks.items()}
+        self.of_whole_group = self._judge_group()
+        # By owner, the partitions whose backlog is being read.
+        self._backlogs: dict[int, list[Track]] = defaultdict(list)
+        for track in self.tracks.values():
+            if track.backlog_since_ms is not None and track.waited_ms < self.rhythm.timeout_ms:
+                self._backlogs[track.reading.owner].append(track)
+
+    def verdict(self, position: Position) -> Verdict:
+        track = self.tracks.get(_name(position))
+        if track is None:
+            is_missing = position.topic in self._group.missing_topics
+            return Verdict(position, Status.UNKNOWN, Cause.TOPIC_MISSING if is_missing else Cause.NO_RESPONSE)
+        status, cause = self.of_whole_group or self._judge_partition(position, track)
+        deleted = 0 if position.committed is None else max(0, track.reading.start - position.committed)
+        if track.reading.is_past_end and (track.waited_ms >= _PAST_END_MS or status == Status.NO_MEMBERS):
+            cause = Cause.OFFSET_PAST_END
+        elif deleted and status != Status.STUCK:
+            cause = Cause.RECORDS_DELETED
+        elif position.is_compacted and position.lag and status == Status.NO_MEMBERS:
+            cause = cause or Cause.COMPACTED
+        if track.waiting_since_ms is None or track.reading.is_past_end:
+            return Verdict(position, status, cause, deleted_unread=deleted)
+        left_ms = self._timeout_ms(position, track) - track.waited_ms
+        stuck_in_seconds = left_ms / 1000 if status == Status.UNKNOWN and left_ms > 0 else None
+        return Verdict(position, status, cause, track.waited_ms / 1000, stuck_in_seconds, deleted)
+
+    def _judge_group(self) -> _Finding | None:
+        """Return what holds for all partitions if no consumer is reading, or else None."""
+        if self._group.state in REBALANCING_STATES:
+            return Status.REBALANCING, None
+        if self._group.member_count != 0:
+            return None
+        # A consumer that uses `assign()` commits without joining the group, so only its commits show that it runs.
+        moved = [track for track in self.tracks.values() if track.unowned_commits]
+        if not any(self._is_moving(track) for track in moved):
+            has_stopped = any(track.unowned_commits > 1 and track.reading.unread for track in moved)
+            return Status.NO_MEMBERS, Cause.COMMITS_STOPPED if has_stopped else None
+        if all(track.unowned_commits == 1 for track in moved):
+            return Status.NO_MEMBERS, Cause.OFFSETS_MOVED
         return None
-    before = window.first.groups[group.group_id]
-    lagging = [position for position in group.positions if position.lag and before.lags.get(_name(position))]
-    stalled = [position for position in lagging if position.committed == before.committed[_name(position)]]
-    # A consumer reads a backlog in long runs of one partition. Its other partitions wait meanwhile, but are not stuck.
-    busy_members = {position.member for position in lagging if position not in stalled and _is_late(position)}
-    stuck = [position for position in stalled if position.member not in busy_members]
-    return max(stuck, key=lambda position: position.seconds_behind or 0.0, default=None)
+
+    def _is_moving(self, track: Track) -> bool:
+        if track.reading.unread:
+            return track.waited_ms < self.rhythm.timeout_ms
+        return track.committed_at_ms is not None and track.at_ms - track.committed_at_ms < COLD_TIMEOUT_MS
+
+    def _judge_partition(self, position: Position, track: Track) -> _Finding:
+        reading = track.reading
+        if reading.is_past_end and (track.waited_ms >= _PAST_END_MS or not track.checkpoints):
+            return Status.UNKNOWN, Cause.MEASURING
+        if not reading.unread:
+            return Status.CAUGHT_UP, None
+        obstacle = self._obstacle(position, track)
+        if track.waited_ms >= self._timeout_ms(position, track):
+            if not reading.is_held and self._is_member_busy(track):
+                return Status.UNKNOWN, Cause.BUSY_MEMBER
+            return Status.STUCK, obstacle or Cause.BLOCKED
+        if reading.committed is not None and _is_new(position, track):
+            return Status.CAUGHT_UP, None
+        if track.backlog_since_ms is not None and not reading.is_held:
+            return _trend(track)
+        if reading.committed is not None and track.checkpoints and self._is_on_time(track):
+            return Status.CAUGHT_UP, None
+        return Status.UNKNOWN, obstacle or Cause.AWAITING_COMMIT
+
+    def _obstacle(self, position: Position, track: Track) -> Cause | None:
+        """Return what the cluster itself shows about why an offset does not move."""
+        if self._group.members and position.member is None:
+            return Cause.UNASSIGNED
+        if track.reading.is_held:
+            return Cause.OPEN_TRANSACTION
+        return Cause.NO_COMMIT if track.reading.committed is None else None
+
+    def _timeout_ms(self, position: Position, track: Track) -> float:
+        """Return the wait after which a partition is stuck."""
+        if self.rhythm.wait_ms is None:
+            # The record's age suggests that the wait began long before the first sample. That does not hold for a new member.
+            is_old = (position.seconds_behind or 0) * 1000 > COLD_TIMEOUT_MS
+            is_first_wait = not track.restarts and not track.checkpoints
+            return _DEFAULT_WAIT_MS if is_old and is_first_wait else COLD_TIMEOUT_MS
+        lock_ms = _DEFAULT_WAIT_MS if self._group.type == SHARE else 0
+        # This partition's member may commit more rarely than the others.
+        own_timeout_ms = timeout_after(usual_wait_ms(track.waits_ms)) if len(track.waits_ms) >= 3 else 0
+        return max(self.rhythm.timeout_ms, own_timeout_ms, lock_ms)
+
+    def _is_on_time(self, track: Track) -> bool:
+        return track.waited_ms <= (self.rhythm.wait_ms or 0) + COMMIT_SECONDS * 1000
+
+    def _is_member_busy(self, track: Track) -> bool:
+        """A consumer reads a backlog in long runs of one partition. Its other partitions wait meanwhile, but are not stuck."""
+        is_unassigned = bool(self._group.members) and track.reading.owner == NO_OWNER
+        if is_unassigned or track.waited_ms >= _BUSY_MAX_MS:
+            return False
+        backlogs = self._backlogs[track.reading.owner]
+        if track.backlog_since_ms is not None or not track.checkpoints:
+            return bool(backlogs)
+        # This partition had kept up, so a backlog that began after its commit was due is no explanation.
+        due_at_ms = track.at_ms - track.waited_ms + self.rhythm.timeout_ms
+        return any((other.backlog_since_ms or 0) <= due_at_ms for other in backlogs)
+
+    def _rates(self, name: str, track: Track, window: Window | None) -> _Rates | None:
+        """Measure from commit to commit, because a fixed window holds sometimes more commits and sometimes fewer."""
+        is_read = self._group.member_count != 0 or track.unowned_commits > 1
+        rates = _between(_backlog_checkpoints(track)) or _between(track.checkpoints)
+        if rates is not None and rates.consumed and is_read and self._is_on_time(track):
+            return rates
+        if window is None:
+            return None
+        produced = window.per_second(window.produced([name]))
+        # After a single commit that left no backlog, the consumer is known to read as fast as records arrive.
+        keeps_up = is_read and len(track.checkpoints) == 1 and track.backlog_since_ms is None and self._is_on_time(track)
+        return _Rates(produced, produced if keeps_up else 0.0)
 
 
-def _is_late(position: Position) -> bool:
-    """Return whether the position's next record is known to be so old that it should have been committed."""
-    return bool(position.lag) and (position.seconds_behind or 0.0) > COMMIT_SECONDS
+def _tracks(group: Group, evidence: Evidence) -> dict[str, Track]:
+    """Return a track for each position whose log end is known, also if the samples do not have it yet."""
+    tracks = {}
+    for position in group.positions:
+        reading = reading_of(group, position)
+        if reading is None:
+            continue
+        track = evidence.tracks.get(_name(position))
+        if track is None:
+            track = advance(None, 0, reading)
+        elif track.reading.owner == NO_OWNER != reading.owner:  # A member has joined since the last sample.
+            track = advance(track, track.at_ms, reading)
+        elif track.reading.committed != reading.committed:  # The group has committed since then.
+            track = track._replace(reading=reading, waiting_since_ms=None)
+        tracks[_name(position)] = track
+    return tracks
+
+
+def _is_new(position: Position, track: Track) -> bool:
+    """Return whether the unread records have arrived in the last few seconds."""
+    if track.waited_ms > COMMIT_SECONDS * 1000:
+        return False
+    if position.seconds_behind is None:
+        return track.reading.unread <= FEW_RECORDS and track.backlog_since_ms is None
+    # An age of zero may come from a timestamp in the future.
+    return 0 < position.seconds_behind <= COMMIT_SECONDS
+
+
+def _trend(track: Track) -> _Finding:
+    """Decide whether a backlog shrinks. Growth must last for a whole window, so that one burst of records is no alarm."""
+    checkpoints = _backlog_checkpoints(track)
+    rates = _between(checkpoints)
+    if rates is not None and rates.consumed > rates.produced:
+        return Status.CATCHING_UP, None
+    if rates is not None and checkpoints[-1].at_ms - checkpoints[0].at_ms >= WINDOW_MS:
+        return Status.FALLING_BEHIND, None
+    return Status.UNKNOWN, Cause.MEASURING
+
+
+def _backlog_checkpoints(track: Track) -> list[Checkpoint]:
+    since_ms = track.backlog_since_ms
+    return [] if since_ms is None else [checkpoint for checkpoint in track.checkpoints if checkpoint.at_ms >= since_ms]
+
+
+def _between(checkpoints: Sequence[Checkpoint]) -> _Rates | None:
+    """Return the rates from the first checkpoint to the last, or None if they are too close together."""
+    if not checkpoints or checkpoints[-1].at_ms - checkpoints[0].at_ms < SPAN_MIN_MS:
+        return None
+    first, last = checkpoints[0], checkpoints[-1]
+    seconds = (last.at_ms - first.at_ms) / 1000
+    return _Rates(max(0, last.end - first.end) / seconds, max(0, last.committed - first.committed) / seconds)
+
+
+def _total(all_rates: Iterable[_Rates | None]) -> _Rates | None:
+    known = [rates for rates in all_rates if rates is not None]
+    return _Rates(sum(rates.produced for rates in known), sum(rates.consumed for rates in known)) if known else None
 
 
 def _name(position: Position) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from tinykraft_wire.client.consumer_protocol import PROTOCOL_TYPE, decode_assignment
+from tinykraft_wire.client.consumer_protocol import PROTOCOL_TYPE, decode_assignment, decode_subscription
 from tinykraft_wire.client.exchange import RequestUnsupported
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.codec import MalformedMessage
@@ -111,6 +111,8 @@ class Coordinated:
     committed: dict[TopicPartition, int]
     type: str = CLASSIC
     epoch: int | None = None
+    subscribed: frozenset[str] = frozenset()
+    is_denied: bool = False  # The group is listed, but this client may not describe it.
 
 
 async def overview(connection: Connection) -> Overview:
@@ -315,32 +317,45 @@ def _coordinated(listing: ListGroupsResponse, *responses: OffsetFetchResponse | 
     # A description's state replaces the listed one, because it matches the members and may be newer.
     by_id = {group.group_id: group for group in _listed(listing)}
     committed: dict[str, dict[TopicPartition, int]] = {}
+    denied: set[str] = set()
     for response in responses:
+        denied |= {group.group_id for group in response.groups if group.error_code == ErrorCode.GROUP_AUTHORIZATION_FAILED}
         if isinstance(response, OffsetFetchResponse):
             committed = _committed(response)
         else:
             by_id |= {group_id: replace(by_id[group_id], **fields) for group_id, fields in _described_groups(response)}
     return tuple(
-        replace(group, committed=committed.get(name, {}))
+        replace(group, committed=committed.get(name, {}), is_denied=name in denied)
         for name, group in by_id.items()
-        if name in committed or group.type == SHARE  # share groups commit no offsets
+        if name in committed or name in denied or group.type == SHARE  # share groups commit no offsets
     )
 
 
 def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the id of each described group, and the fields of `Coordinated` to update."""
     for group in response.groups:
-        if group.error_code in NOT_DESCRIBED:
+        if group.error_code in (*NOT_DESCRIBED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
             continue
         _check(group.error_code)
         if isinstance(group, DescribedGroup):  # a classic group
-            yield group.group_id, {"state": group.group_state, "members": tuple(map(_member, group.members))}
+            members = tuple(map(_member, group.members))
+            topics = frozenset(topic for member in group.members for topic in _subscription(member))
+            yield group.group_id, {"state": group.group_state, "members": members, "subscribed": topics}
         else:
             members = tuple(
                 Member(member.member_id, member.client_id, member.client_host, _assigned(member.assignment.topic_partitions))
                 for member in group.members
             )
-            yield group.group_id, {"state": group.group_state, "members": members, "epoch": group.group_epoch}
+            topics = frozenset(topic for member in group.members for topic in member.subscribed_topic_names)
+            fields = {"state": group.group_state, "members": members, "epoch": group.group_epoch, "subscribed": topics}
+            yield group.group_id, fields
+
+
+def _subscription(member: DescribedGroupMember) -> list[str]:
+    try:
+        return decode_subscription(member.member_metadata).topics if member.member_metadata else []
+    except MalformedMessage:
+        return []
 
 
 def _assigned(topics: Iterable[Any]) -> tuple[TopicPartition, ...]:
@@ -358,7 +373,7 @@ def _member(member: DescribedGroupMember) -> Member:
 def _committed(response: OffsetFetchResponse) -> dict[str, dict[TopicPartition, int]]:
     by_group = {}
     for group in response.groups:
-        if group.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
+        if group.error_code in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_AUTHORIZATION_FAILED):
             continue
         _check(group.error_code)
         by_group[group.group_id] = {

@@ -5,6 +5,7 @@ above the size limit is returned only for the first partition. So the missing pl
 progress, and then with a larger size limit.
 """
 
+import random
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
@@ -28,16 +29,28 @@ Place = tuple[TopicPartition, int]
 T = TypeVar("T")
 
 
-async def record_times(connection: Connection, places: Iterable[Place]) -> dict[Place, int | None]:
+async def record_times(
+    connection: Connection, places: Iterable[Place], denied: set[str] | None = None
+) -> dict[Place, int | None]:
     """The timestamp (in ms) of the first record at or after each offset.
 
     None for a record that cannot be read. A partition with an error is left out: its leader has just moved, for example.
+    `denied` is kept up to date with the topics that this client may not read.
     """
-    return await read_at(connection, places, _first_time, READ_UNCOMMITTED)
+    return await read_at(connection, places, _first_time, READ_UNCOMMITTED, denied)
+
+
+def some_of(places: list[Place], limit: int | None) -> list[Place]:
+    """Return at most `limit` places. They are chosen at random, so that those which cannot be read displace no others."""
+    return places if limit is None or len(places) <= limit else random.sample(places, limit)
 
 
 async def read_at(
-    connection: Connection, places: Iterable[Place], find: Callable[[PartitionData, int], T | None], isolation: int
+    connection: Connection,
+    places: Iterable[Place],
+    find: Callable[[PartitionData, int], T | None],
+    isolation: int,
+    denied: set[str] | None = None,
 ) -> dict[Place, T | None]:
     """Fetch the batches at each place, and return what `find` extracts from them. While that is None, fetch again."""
     open_places = sorted(set(places))
@@ -46,7 +59,7 @@ async def read_at(
         previous_count = len(open_places) + 1
         while 0 < len(open_places) < previous_count:  # until nothing is left, or a request made no progress
             previous_count = len(open_places)
-            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation))
+            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation), denied)
     return results | dict.fromkeys(open_places)  # Places that were never answered map to None.
 
 
@@ -56,11 +69,16 @@ async def _read(
     results: dict[Place, T | None],
     find: Callable[[PartitionData, int], T | None],
     request: FetchRequest,
+    denied: set[str] | None,
 ) -> None:
     """Send one request, store its results in `results`, and remove answered and failed places from `open_places`."""
     offsets = {(topic.topic, entry.partition): entry.fetch_offset for topic in request.topics for entry in topic.partitions}
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
     for topic in response.responses:
+        if denied is not None:
+            denied.discard(topic.topic)
+            if any(data.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED for data in topic.partitions):
+                denied.add(topic.topic)
         for data in topic.partitions:
             partition = topic.topic, data.partition_index
             place = partition, offsets[partition]

@@ -1,32 +1,44 @@
 """Samples of a cluster's offsets, and the rates between them. A sample is small enough to keep thousands, unlike a snapshot."""
 
+import zlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
-from tinykraft_cluster.values import Cluster, Group
+from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, advance, pause
+from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS
+from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partition, Position
 
-# Rates are averages over this time. It holds two commits of a consumer with Kafka's default `auto.commit.interval.ms`.
-WINDOW_MS = 10_000
 # Samples that are closer together than this give no meaningful rate.
 SPAN_MIN_MS = 900
 
 
 @dataclass(frozen=True)
 class GroupSample:
-    """A consumer group's committed offsets and lags by partition name. A lag is None if the partition's end is unknown."""
+    """A consumer group's committed offsets and lags by partition name. A lag is None if the partition's end is unknown.
+
+    `readings` has the details for every position, or None for one at which no commit can be expected at present. The samples
+    that are stored for charts have no readings.
+    """
 
     is_stable: bool
     committed: Mapping[str, int]
     lags: Mapping[str, int | None]
+    readings: Mapping[str, Reading | None] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
 class Sample:
-    """The offsets at `at_ms`, in milliseconds. `ends` has the known log end offsets by partition name."""
+    """The offsets at `at_ms`, in milliseconds. `ends` has the known log end offsets by partition name.
+
+    - `is_complete`: False if groups may be missing, because a coordinator did not respond.
+    - `evidence`: by group id, the summary of this sample and all earlier ones. `with_evidence` adds it.
+    """
 
     at_ms: int
     ends: Mapping[str, int]
     groups: Mapping[str, GroupSample]
+    is_complete: bool = field(default=False, compare=False)
+    evidence: Mapping[str, Evidence] = field(default_factory=dict, compare=False)
 
 
 def partition_name(topic: str, index: int) -> str:
@@ -46,17 +58,87 @@ def sample_of(cluster: Cluster, at_ms: int, groups: Collection[Group], topics: C
         for key, partition in cluster.partitions.items()
         if partition.log_end is not None and (key in consumed or partition.topic in topics)
     }
-    return Sample(at_ms, ends, {group.group_id: _group_sample(group) for group in groups})
+    group_samples = {group.group_id: _group_sample(cluster, group) for group in groups}
+    return Sample(at_ms, ends, group_samples, cluster.groups_complete)
 
 
-def _group_sample(group: Group) -> GroupSample:
-    committed, lags = {}, {}
+def _group_sample(cluster: Cluster, group: Group) -> GroupSample:
+    committed, lags, readings = {}, {}, {}
     for position in group.positions:
+        name = partition_name(position.topic, position.partition)
+        partition = cluster.partitions.get((position.topic, position.partition))
+        readings[name] = None if group.state in REBALANCING_STATES else reading_of(group, position, partition)
         if position.committed is not None:
-            name = partition_name(position.topic, position.partition)
             committed[name] = position.committed
             lags[name] = position.lag
-    return GroupSample(group.state == "Stable", committed, lags)
+    return GroupSample(group.state == "Stable", committed, lags, readings)
+
+
+def reading_of(group: Group, position: Position, partition: Partition | None = None) -> Reading | None:
+    """Return what a snapshot shows about a position, or None if the end of its log is unknown."""
+    if position.log_end is None:
+        return None
+    log = partition or position
+    start = log.log_start or 0
+    next_offset = max(position.committed or 0, start) + position.skipped
+    unread = max(0, position.log_end - next_offset)
+    # Without their descriptions, all members count as one.
+    owner_id = group.group_id if group.member_count is None else position.member
+    owner = NO_OWNER if group.member_count == 0 or owner_id is None else zlib.crc32(owner_id.encode())
+    is_held = unread > 0 and next_offset == log.last_stable
+    return Reading(position.committed, position.log_end, unread, owner, start, is_held)
+
+
+def with_evidence(sample: Sample, previous: Sample | None, commit_seconds: Mapping[str, float] | None = None) -> Sample:
+    """Return the sample with a summary of all earlier ones, so that `assess` needs only those of the last `WINDOW_MS`.
+
+    `previous` is the result of the last call. `commit_seconds` has the commit intervals that are known, by group id.
+    """
+    earlier = {} if previous is None else previous.evidence
+    group_ids = {*sample.groups} if sample.is_complete else {*sample.groups, *earlier}
+    evidence = {group_id: _advanced(earlier.get(group_id, Evidence({})), sample, group_id) for group_id in group_ids}
+    for group_id, seconds in (commit_seconds or {}).items():
+        if group_id in evidence:
+            evidence[group_id] = evidence[group_id]._replace(interval_ms=round(seconds * 1000))
+    return replace(sample, evidence=evidence)
+
+
+def evidence_of(group_id: str, samples: Sequence[Sample]) -> Evidence:
+    """Return what the samples show about a group. Only those after the latest summary are read."""
+    evidence = Evidence({})
+    unread_samples = []
+    for sample in reversed(samples):
+        if group_id in sample.evidence:
+            evidence = sample.evidence[group_id]
+            break
+        unread_samples.append(sample)
+    for sample in reversed(unread_samples):
+        evidence = _advanced(evidence, sample, group_id)
+    return evidence
+
+
+def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
+    group = sample.groups.get(group_id)
+    readings = {} if group is None else _readings(sample, group)
+    tracks = {}
+    for name, reading in (readings or dict.fromkeys(evidence.tracks)).items():
+        track = evidence.tracks.get(name)
+        if reading is not None:
+            tracks[name] = advance(track, sample.at_ms, reading)
+        elif track is not None:
+            tracks[name] = pause(track, sample.at_ms)
+    return Evidence(tracks, evidence.interval_ms)
+
+
+def _readings(sample: Sample, group: GroupSample) -> Mapping[str, Reading | None]:
+    """Return a group's readings, or as much of them as a chart's sample has."""
+    if group.readings is not None:
+        return group.readings
+    owner = 1 if group.is_stable else NO_OWNER
+    return {
+        name: None if lag is None or name not in sample.ends else Reading(group.committed[name], sample.ends[name], lag, owner)
+        for name, lag in group.lags.items()
+    }
 
 
 @dataclass(frozen=True)

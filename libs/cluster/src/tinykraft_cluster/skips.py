@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.fetch import PartitionData
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Conversation, Newest
 from tinykraft_cluster.queries import READ_COMMITTED
-from tinykraft_cluster.record_times import Place, batches_of, read_at
+from tinykraft_cluster.record_times import Place, batches_of, read_at, some_of
 from tinykraft_cluster.values import Partition, TopicPartition
 
 
@@ -35,11 +35,16 @@ class Skips:
         self._asking: dict[int, Newest[None]] = defaultdict(Newest)  # By leader. `Newest` runs at most one query at a time.
 
     def ask(
-        self, behind: Mapping[int, list[Place]], partitions: Mapping[TopicPartition, Partition], to: Callable[[int], Conversation]
+        self,
+        behind: Mapping[int, list[Place]],
+        partitions: Mapping[TopicPartition, Partition],
+        to: Callable[[int], Conversation],
+        limit: int | None = None,
     ) -> list["asyncio.Task[None]"]:
         """Continue the scans at the places in `behind` (by leader id), forget all others, and return the tasks to await.
 
         `to` returns the connection to a leader. A scan ends at a readable record, and pauses at the last stable offset.
+        At most `limit` scans continue on each leader.
         """
         self._reached = {place: self._reached.get(place, Reached(place[1])) for places in behind.values() for place in places}
         tasks = []
@@ -50,6 +55,7 @@ class Skips:
                 for key, offset in places
                 if not (scan := self._reached[key, offset]).is_record and scan.offset < (partitions[key].last_stable or 0)
             }
+            starts = {place: starts[place] for place in some_of(list(starts), limit)}
             if starts:
                 tasks += self._asking[leader].ask(partial(to(leader).ask, partial(self._read, starts)))
         return tasks

@@ -26,18 +26,18 @@ from types import TracebackType
 from typing import Any, Self
 
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
-from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-from tinykraft_cluster import merging, queries
+from tinykraft_cluster import group_details, merging, queries
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
 from tinykraft_cluster.merging import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
 from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview, Reassignments
-from tinykraft_cluster.record_times import Place, record_times
+from tinykraft_cluster.record_times import Place, record_times, some_of
 from tinykraft_cluster.skips import Skips
 from tinykraft_cluster.transactions import NONE_OPEN, Opened, open_transactions
-from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Partition, Quorum, TopicPartition
+from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Denial, Group, Partition, Quorum, TopicPartition
 
 __all__ = [
     "OFFSETS_TOPIC",
@@ -55,6 +55,10 @@ GUIDE_SECONDS = 0.25  # How long the broker that provides the metadata may take 
 RECENT_SECONDS = 3.0  # For this long after a snapshot, its responses may stand in for those of a slow broker.
 # Log start offsets and a healthy quorum seldom change. They are queried this often, and whenever the metadata has changed.
 SELDOM_SECONDS = 3.0
+# A repeated snapshot fetches at most this many records from a broker, which bounds its cost. The others follow in later ones.
+_FETCHES_MAX = 50
+_SETTINGS_SECONDS = 30.0  # How often it is asked again whether a topic is compacted.
+_SMALL_LAG = 10  # Up to this lag, it hardly matters whether compaction has removed some of the records.
 NO_AGES: dict[Place, float] = {}
 
 
@@ -120,6 +124,14 @@ class Watch:
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
         self._timestamps: dict[Place, int | None] = {}
         self._skips = Skips()  # Finds the transaction markers and aborted records, which do not count as lag.
+        # A broker asks the share coordinators for these offsets, which may block the connection. So they get their own.
+        self._share_sources: dict[Address, Conversation] = {}
+        self._share_offsets: dict[int, Newest[group_details.ShareOffsets]] = defaultdict(Newest)
+        self._compaction: Newest[dict[str, bool | None]] = Newest()
+        self._asked_compaction_at = -math.inf
+        self._unreadable_topics: set[str] = set()
+        self._is_quorum_denied = False
+        self._fetch_limit: int | None = None  # The first snapshot is complete, since it may be the only one.
         self._cache = IdentityCache()  # `of(f, *args)` is `f(*args)`, cached by the identity of the arguments.
         self._snapshot_at = -math.inf
         # When the values that seldom change (SELDOM_SECONDS) were last queried too, and the metadata at that time.
@@ -132,10 +144,10 @@ class Watch:
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values(), *self._times.values())
-        for query in running:
+        for query in (*running, self._compaction, *self._share_offsets.values()):
             query.close()
         self._skips.close()
-        for conversation in (*self._conversations.values(), self._quorum_source):
+        for conversation in (*self._conversations.values(), *self._share_sources.values(), self._quorum_source):
             if conversation is not None:
                 conversation.close()
 
@@ -155,12 +167,16 @@ class Watch:
             metadata = self._cache.of(merging.with_reassignments, metadata, self._reassignments.result)
         partitions = self._cache.of(merging.with_offsets, metadata, *reports)
         behind = self._cache.of(merging.next_records, partitions, *reports)  # by leader: where lagging groups read next
-        if merging.knows_transactions(metadata):
-            await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id])))
+        if any(report.stable is not None for report in reports):
+            scans = self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id]), self._fetch_limit)
+            await self._wait(scans)
         skips = self._skips.known()
         ages = await self._ages(metadata, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
         groups = self._cache.of(merging.with_groups, partitions, ages, *reports)
-        self._snapshot_at = time.monotonic()
+        await self._wait(self._ask_share_offsets(metadata, reports) + self._ask_compaction(groups))
+        if self._compaction.result and any(self._compaction.result.values()):
+            groups = self._cache.of(merging.with_compaction, groups, self._compaction.result)
+        self._snapshot_at, self._fetch_limit = time.monotonic(), _FETCHES_MAX
         responded = {report.node_id for report in reports}
         return Cluster(
             metadata.cluster_id,
@@ -171,11 +187,64 @@ class Watch:
             self._quorum.result,
             partitions,
             merging.with_skips(groups, partitions, skips) if skips else groups,
-            self._cache.of(merging.has_all_groups, partitions, *reports),
+            self._has_all_groups(metadata, partitions, reports),
             self._cache.of(merging.with_transactions, partitions, *reports),
             self._cache.of(merging.has_all_transactions, partitions, *reports),
-            self._cache.of(merging.with_share_groups, partitions, *reports),
+            {
+                name: merging.with_share_offsets(group, partitions, self._share_offsets[group.coordinator].result or {})
+                for name, group in self._cache.of(merging.with_share_groups, partitions, *reports).items()
+            },
+            self._denials(metadata, reports),
         )
+
+    def _has_all_groups(self, metadata: Overview, partitions: Mapping[TopicPartition, Partition], reports: list[Report]) -> bool:
+        if (OFFSETS_TOPIC, 0) in partitions:
+            return self._cache.of(merging.has_all_groups, partitions, *reports)
+        # The topic may be hidden from this client, and then any broker may be a coordinator.
+        listed = {report.node_id for report in reports if report.groups is not None}
+        return all(broker.fenced or node_id in listed for node_id, broker in metadata.brokers.items())
+
+    def _denials(self, metadata: Overview, reports: list[Report]) -> tuple[Denial, ...]:
+        groups = [group for report in reports for group in report.groups or ()]
+        compacted = self._compaction.result or {}
+        denials = {Denial("Describe", "group", group.group_id) for group in groups if group.is_denied}
+        denials |= {Denial("Read", "topic", topic) for topic in self._unreadable_topics if (topic, 0) in metadata.partitions}
+        denials |= {Denial("DescribeConfigs", "topic", topic) for topic in compacted if compacted[topic] is None}
+        if self._is_quorum_denied:
+            denials.add(Denial("Describe", "cluster"))
+        return tuple(sorted(denials))
+
+    async def _describe_quorum(self, connection: Connection) -> Quorum:
+        try:
+            quorum = await queries.quorum(connection)
+        except KafkaError as error:
+            self._is_quorum_denied = error.code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+            raise
+        self._is_quorum_denied = False
+        return quorum
+
+    def _ask_share_offsets(self, metadata: Overview, reports: list[Report]) -> list["asyncio.Task[None]"]:
+        tasks = []
+        for report in reports:
+            if not report.names.share:
+                continue
+            address = self._to(metadata.brokers[report.node_id]).address
+            if address not in self._share_sources:
+                self._share_sources[address] = Conversation(address, self._timeout_seconds, lambda: None, self._security)
+            query = partial(group_details.share_offsets, report.names.share)
+            tasks += self._share_offsets[report.node_id].ask(partial(self._share_sources[address].ask, query))
+        return tasks
+
+    def _ask_compaction(self, groups: Mapping[str, Group]) -> list["asyncio.Task[None]"]:
+        """Ask whether the topics are compacted in which records wait for a group without members."""
+        positions = [position for group in groups.values() if not group.members for position in group.positions]
+        topics = {position.topic for position in positions if (position.lag or 0) > _SMALL_LAG}
+        are_known = topics.issubset(self._compaction.result or ())
+        is_due = time.monotonic() - self._asked_compaction_at >= (_SETTINGS_SECONDS if are_known else SELDOM_SECONDS)
+        if not topics or not is_due or self._metadata_source is None:
+            return []
+        self._asked_compaction_at = time.monotonic()
+        return self._compaction.ask(partial(self._metadata_source.ask, partial(group_details.compaction, topics)))
 
     async def overview(self) -> Overview:
         """Return only the brokers and partitions, without offsets or groups. Raises NoResponse if no broker responds."""
@@ -228,6 +297,8 @@ class Watch:
         addresses = {*self._bootstrap, *((broker.host, broker.port) for broker in metadata.brokers.values())}
         for address in self._conversations.keys() - addresses:
             self._conversations.pop(address).close()
+        for address in self._share_sources.keys() - addresses:
+            self._share_sources.pop(address).close()
         for node_id in self._reports.keys() - metadata.brokers.keys():
             self._reports.pop(node_id).close()
 
@@ -238,8 +309,8 @@ class Watch:
         if asks_all:
             self._asked_all_at, self._asked_all_of = time.monotonic(), metadata
         tasks = []
-        if asks_all or not self._is_healthy():
-            tasks = self._quorum.ask(partial(self._quorum_conversation().ask, queries.quorum))
+        if asks_all or not (self._is_quorum_denied or self._is_healthy()):
+            tasks = self._quorum.ask(partial(self._quorum_conversation().ask, self._describe_quorum))
         if self._cache.of(merging.may_be_moving, metadata):
             tasks += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
         else:
@@ -247,12 +318,12 @@ class Watch:
         if self._soft_timeout is not None:
             # Do not wait for the quorum, which nobody describes while there is no controller. The next snapshot uses the result.
             tasks = []
+        # If this client does not see the internal topics, they may be hidden from it, and there may be transactions.
+        with_transactions = merging.knows_transactions(metadata) or (OFFSETS_TOPIC, 0) not in metadata.partitions
         for node_id, broker in metadata.brokers.items():
             report_query = self._reports[node_id]
             led = self._cache.of(merging.led_by, node_id, metadata)
-            query = _report(
-                node_id, led, report_query.result, asks_all=asks_all, with_transactions=merging.knows_transactions(metadata)
-            )
+            query = _report(node_id, led, report_query.result, asks_all=asks_all, with_transactions=with_transactions)
             new_tasks = report_query.ask(partial(self._to(broker).ask, query))
             # A broker that is known to hang is queried again, but only a first snapshot waits for it.
             if not report_query.hangs or self._soft_timeout is None:
@@ -297,7 +368,8 @@ class Watch:
         for leader, places in by_leader.items():
             new_places = [place for place in places if place not in self._timestamps]
             if new_places:
-                tasks += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, _times(new_places)))
+                query = partial(record_times, places=some_of(new_places, self._fetch_limit), denied=self._unreadable_topics)
+                tasks += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, query))
         await self._wait(tasks)
         for newest in self._times.values():
             self._timestamps |= newest.result or {}
@@ -349,10 +421,3 @@ async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple
         return await queries.groups(connection, expected)
     except KafkaError:  # The broker is still loading its groups.
         return NO_NAMES, None
-
-
-def _times(places: list[Place]) -> Query[dict[Place, int | None]]:
-    async def ask(connection: Connection) -> dict[Place, int | None]:
-        return await record_times(connection, places)
-
-    return ask

@@ -122,7 +122,7 @@ class Position:
     - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
       count as lag. For a share group, `committed` is the start offset, and this counts the finished records after it.
     - `log_start`, `last_stable`: those of the partition.
-    - `is_compacted`: whether the topic is compacted. It is None unless the lag is large and the topic's settings can be read.
+    - `is_compacted`: the topic is known to be compacted. Its settings are read only if a group without members lags there.
     """
 
     group: str
@@ -137,7 +137,7 @@ class Position:
     # These describe the log and not the group's place in it, so comparisons ignore them.
     log_start: int | None = field(default=None, compare=False)
     last_stable: int | None = field(default=None, compare=False)
-    is_compacted: bool | None = field(default=None, compare=False)
+    is_compacted: bool = field(default=False, compare=False)
 
     @property
     def next_offset(self) -> int:

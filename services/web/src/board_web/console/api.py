@@ -10,7 +10,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.parsing import query_of
-from tinykraft_cluster.progress import Status, assess
+from tinykraft_cluster.progress import Cause, Status, assess
 from tinykraft_cluster.values import Group, total_lag
 
 from board_web.console import access, snapshots
@@ -30,12 +30,27 @@ class PositionOutput(serializers.Serializer[Any]):
     lag = serializers.IntegerField(allow_null=True, help_text="The records left to read. Null if one of the offsets is.")
 
 
+class VerdictOutput(serializers.Serializer[Any]):
+    topic = serializers.CharField(source="position.topic")
+    partition = serializers.IntegerField(source="position.partition")
+    status = serializers.CharField()
+    cause = serializers.CharField(allow_null=True)
+
+
 class ProgressOutput(serializers.Serializer[Any]):
     status = serializers.CharField(help_text=f"One of {', '.join(Status)}.")
-    produced_per_second = serializers.FloatField(allow_null=True, help_text="The average of the last ten seconds.")
+    produced_per_second = serializers.FloatField(allow_null=True, help_text="Over ten seconds, or from commit to commit.")
     consumed_per_second = serializers.FloatField(allow_null=True, help_text="Both rates are null until there are two samples.")
     seconds_left = serializers.FloatField(allow_null=True, help_text="Until a group that is catching up has no lag.")
     stuck_at = PositionOutput(allow_null=True, help_text="A stuck group does not get past the record at this committed offset.")
+    cause = serializers.CharField(allow_null=True, help_text=f"The reason for the status, such as {', '.join(Cause)}.")
+    cause_at = PositionOutput(allow_null=True, help_text="The partition that gives the group its status.")
+    commit_seconds = serializers.FloatField(allow_null=True, help_text="About how long records wait for the next commit.")
+    waited_seconds = serializers.FloatField(allow_null=True, help_text="How long they were seen to wait in the worst partition.")
+    stuck_in_seconds = serializers.FloatField(allow_null=True, help_text="Until an unknown status is stuck, without a commit.")
+    deleted_unread = serializers.IntegerField(help_text="The part of the lag that was deleted before the group read it.")
+    missing_topics = serializers.ListField(child=serializers.CharField(), help_text="They do not exist, or may not be described.")
+    partitions = VerdictOutput(many=True, help_text="The status of each partition. The group has the worst.")
 
 
 class GroupOutput(serializers.Serializer[Any]):
@@ -76,8 +91,9 @@ class GroupsView(APIView):
         query = query_of(request, HistoryQuery)
         # An empty request selects the current snapshot: the pages' parameter `at` is not part of this route.
         snapshot = snapshots.shown(HttpRequest())
+        groups = {**snapshot.cluster.share_groups, **snapshot.cluster.groups}
         output = {
-            "items": [group for name, group in sorted(snapshot.cluster.groups.items()) if query["group"] in ("", name)],
+            "items": [group for name, group in sorted(groups.items()) if query["group"] in ("", name)],
             "is_current": snapshot.is_current,
             "is_complete": snapshot.cluster.groups_complete,
         }

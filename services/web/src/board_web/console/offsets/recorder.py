@@ -1,26 +1,32 @@
 """Turns the sampler's snapshots of the Kafka cluster into the history of offsets: samples, and markers of what happened."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from board_events.topics import TOPICS
 from django.conf import settings
 from redis import Redis
+from servicekit.runtime.project import commit_interval_ms
 from tinykraft_cluster.changes import LeaderChanged, changes
 from tinykraft_cluster.progress import REBALANCING_STATES
-from tinykraft_cluster.samples import Sample, partition_name, sample_of
+from tinykraft_cluster.samples import Sample, partition_name, sample_of, with_evidence
 from tinykraft_cluster.values import Cluster, Group, Member
 
 from board_web.console.history import GAP_MS
 from board_web.console.offsets import store
 from board_web.console.offsets.store import Marker
 
-# A sample has at most this many groups, and this many of their partitions together.
-GROUPS_MAX, POSITIONS_MAX = 50, 2000
+# The charts cover at most this many groups, and this many of their partitions together. Every group has a status.
+GROUPS_MAX, POSITIONS_MAX = 200, 2000
+
+
+def _own_groups() -> set[str]:
+    return {*settings.REPLAYING, *settings.USERS_REPLAYING}
 
 
 def by_importance(cluster: Cluster) -> list[Group]:
     """Return the consumer groups in the order in which they get limited room: the board's own, those with members, the rest."""
-    own_groups = {*settings.REPLAYING, *settings.USERS_REPLAYING}
+    own_groups = _own_groups()
     return sorted(
         cluster.groups.values(), key=lambda group: (group.group_id not in own_groups, not group.members, group.group_id)
     )
@@ -42,6 +48,7 @@ class Recorder:
         self._valkey = valkey
         self._last_ms = 0
         self._last_cluster = Cluster()
+        self._last_sample: Sample | None = None
         self._members: dict[str, frozenset[Member]] = {}  # Each group's members and assignments after its last rebalance.
         self._peaks: dict[store.Resolution, Sample] = {}  # The sample with the most lag in each resolution's current interval.
 
@@ -54,8 +61,18 @@ class Recorder:
         markers = [*self._rebalances(at_ms, cluster, groups), *self._leader_changes(at_ms, cluster, groups)]
         self._last_ms, self._last_cluster = at_ms, cluster
         if due:
-            self._store(sample_of(cluster, at_ms, groups, TOPICS), due)
+            sample = self._last_sample = self._sample(at_ms, cluster)
+            store.add_evidence(self._valkey, sample)
+            charted = {group.group_id: sample.groups[group.group_id] for group in groups}
+            self._store(replace(sample, groups=charted, evidence={}), due)
         store.add_markers(self._valkey, markers)
+
+    def _sample(self, at_ms: int, cluster: Cluster) -> Sample:
+        """Sample every group. After a restart, the stored evidence is continued, so that no rhythm has to be learned again."""
+        previous = self._last_sample or store.latest_evidence(self._valkey, at_ms - store.DAY_SECONDS * 1000, at_ms)
+        sample = sample_of(cluster, at_ms, [*cluster.share_groups.values(), *cluster.groups.values()], TOPICS)
+        commit_seconds = {group_id: commit_interval_ms() / 1000 for group_id in _own_groups()}
+        return with_evidence(sample, previous, commit_seconds)
 
     def _store(self, sample: Sample, due: list[store.Resolution]) -> None:
         """Keep each interval's first sample, and also the one with the most lag, so that a coarse chart loses no peak."""

@@ -3,11 +3,10 @@
 import logging
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from redis import RedisError
-from tinykraft_cluster.progress import RECENT_MS
-from tinykraft_cluster.samples import Sample, partition_names
+from tinykraft_cluster.samples import WINDOW_MS, Sample, partition_names
 from tinykraft_cluster.values import Group
 
 from board_web.console import snapshots
@@ -43,11 +42,16 @@ def recent_samples(snapshot: Snapshot) -> list[Sample]:
     """Return the samples that led up to a snapshot. There are none if it is out of date, so that no old rate is shown."""
     if not snapshot.is_current:
         return []
+    from_ms = snapshot.at_ms - 2 * WINDOW_MS  # This holds a full window even if samples are taken only every few seconds.
     try:
-        return store.samples(snapshots.valkey(), store.RESOLUTIONS[0], snapshot.at_ms - RECENT_MS, snapshot.at_ms)
+        samples = store.samples(snapshots.valkey(), store.RESOLUTIONS[0], from_ms, snapshot.at_ms)
+        summary = store.latest_evidence(snapshots.valkey(), from_ms, snapshot.at_ms)
     except RedisError as error:
         log.warning("a part of the page is missing: %s", error)
         return []
+    if samples and summary is not None:
+        samples[-1] = replace(samples[-1], evidence=summary.evidence)
+    return samples
 
 
 class History:

@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 from redis import Redis
 from redis.client import Pipeline
+from tinykraft_cluster.evidence import Checkpoint, Evidence, Reading, Track
 from tinykraft_cluster.samples import GroupSample, Sample
 
 PREFIX = "board_web:offsets:1:"  # The number is the version of the format.
@@ -21,6 +22,7 @@ DAY_SECONDS = 24 * 3600
 BYTES_MAX = 800_000
 MARKERS_BYTES_MAX = 200_000
 _MARKERS = f"{PREFIX}markers"
+_EVIDENCE = f"{PREFIX}evidence"
 
 
 @dataclass(frozen=True)
@@ -63,6 +65,36 @@ def add_sample(client: Redis, sample: Sample, resolutions: Iterable[Resolution])
         for resolution in resolutions:
             _append(pipe, resolution.key, sample.at_ms, data, kept_seconds=resolution.kept_seconds, bytes_max=BYTES_MAX)
         pipe.execute()
+
+
+def add_evidence(client: Redis, sample: Sample) -> None:
+    """Store a sample's evidence, from which the status of every group follows. The newest is kept whatever its size."""
+    text = json.dumps((sample.at_ms, sample.evidence), separators=(",", ":"))
+    data = zlib.compress(text.encode(), 1)
+    bytes_max = max(BYTES_MAX, 3 * len(data))
+    with client.pipeline(transaction=False) as pipe:
+        _append(pipe, _EVIDENCE, sample.at_ms, data, kept_seconds=RESOLUTIONS[0].kept_seconds, bytes_max=bytes_max)
+        pipe.execute()
+
+
+def latest_evidence(client: Redis, from_ms: int, until_ms: int) -> Sample | None:
+    """Return the last evidence of this time, in a sample without groups."""
+    entries: Any = client.zrevrangebyscore(_EVIDENCE, until_ms, from_ms, start=0, num=1)
+    return _decode_evidence(entries[0]) if entries else None
+
+
+@lru_cache(1)
+def _decode_evidence(data: bytes) -> Sample:
+    at_ms, groups = json.loads(zlib.decompress(data))
+    evidence = {
+        group_id: Evidence({name: _track(*fields) for name, fields in tracks.items()}, interval_ms)
+        for group_id, (tracks, interval_ms) in groups.items()
+    }
+    return Sample(at_ms, {}, {}, evidence=evidence)
+
+
+def _track(at_ms: int, reading: Any, checkpoints: Any, waits_ms: Any, *other_fields: Any) -> Track:
+    return Track(at_ms, Reading(*reading), tuple(map(Checkpoint._make, checkpoints)), tuple(waits_ms), *other_fields)
 
 
 def add_markers(client: Redis, markers: Iterable[Marker]) -> None:

@@ -1,0 +1,56 @@
+"""Estimates how long a group's records wait for a commit, and so when a commit is overdue.
+
+Kafka does not report a consumer's commit interval, and a commit is visible only if it changes an offset. So the estimate comes
+from the waits that were seen: the time from a record's arrival to the next change of the committed offset.
+"""
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from tinykraft_cluster.evidence import Track
+
+MARGIN_MS = 5000
+TIMEOUT_MIN_MS = 10_000
+# Until its commits have been seen, a consumer may be one that commits every two minutes.
+COLD_TIMEOUT_MS = 135_000
+# The accepted chance that all the waits seen so far were much shorter than the commit interval.
+RISK = 0.01
+
+
+class Rhythm(NamedTuple):
+    """The usual longest wait for a commit, which is None until one was seen, and the wait after which a commit is overdue."""
+
+    wait_ms: int | None
+    timeout_ms: float
+
+
+def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhythm:
+    """Return the rhythm of the partitions with the most commits. `interval_ms` is the commit interval, if it is known."""
+    count = max((len(track.waits_ms) for track in tracks), default=0)
+    busiest = [track for track in tracks if len(track.waits_ms) == count]
+    wait_ms = max((usual_wait_ms(track.waits_ms) for track in busiest), default=0)
+    if interval_ms is not None:
+        wait_ms = max(wait_ms, interval_ms) if count >= 3 else interval_ms
+        return Rhythm(wait_ms, timeout_after(wait_ms))
+    if count == 0:
+        return Rhythm(None, COLD_TIMEOUT_MS)
+    # A rare record may arrive just before a commit, so a few short waits prove little. The chance that `count` waits all stay
+    # below a fraction of the interval is that fraction to the power of `count`. Waits are measured to about a second.
+    possible_interval_ms = (wait_ms + 1000) / RISK ** (1 / count)
+    # The interval is also no longer than the time between any two commits.
+    limits_ms = [track.shortest_gap_ms + MARGIN_MS for track in busiest if track.shortest_gap_ms is not None]
+    longest_interval_ms = min(possible_interval_ms, COLD_TIMEOUT_MS, *limits_ms)
+    return Rhythm(wait_ms, max(timeout_after(wait_ms), longest_interval_ms))
+
+
+def timeout_after(wait_ms: int) -> int:
+    """Return when a commit is overdue that usually comes within `wait_ms`. One commit may be missed."""
+    return max(TIMEOUT_MIN_MS, 2 * wait_ms + MARGIN_MS)
+
+
+def usual_wait_ms(waits_ms: Sequence[int]) -> int:
+    """Return the longest wait, unless it is far above all others: that was an outage, and must not hide the next one."""
+    if len(waits_ms) < 3:
+        return max(waits_ms, default=0)
+    *_, second, longest = sorted(waits_ms)
+    return second if longest > timeout_after(second) else longest
