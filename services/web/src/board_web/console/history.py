@@ -76,7 +76,9 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
     else:
         # Groups are incomplete while a coordinator does not respond. The missing ones then keep their state, but no lag.
         groups = cluster.groups if cluster.groups_complete else {**without_lag(previous.groups), **cluster.groups}
-        share_groups = cluster.share_groups if cluster.groups_complete else {**previous.share_groups, **cluster.share_groups}
+        share_groups = (
+            cluster.share_groups if cluster.groups_complete else {**without_lag(previous.share_groups), **cluster.share_groups}
+        )
         state = replace(cluster, brokers=_brokers(previous, cluster), groups=groups, share_groups=share_groups)
         seen_ms = now_ms
     entries = [entry for entry in last.recent_changes if now_ms - entry.at_ms <= CHANGES_MS] if last is not None else []

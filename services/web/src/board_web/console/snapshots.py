@@ -117,7 +117,8 @@ def shown(request: HttpRequest) -> Snapshot:
     snapshot = replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
     if snapshot.is_current:
         return snapshot
-    return replace(snapshot, cluster=replace(snapshot.cluster, groups=without_lag(snapshot.cluster.groups)))
+    groups, share_groups = without_lag(snapshot.cluster.groups), without_lag(snapshot.cluster.share_groups)
+    return replace(snapshot, cluster=replace(snapshot.cluster, groups=groups, share_groups=share_groups))
 
 
 def past(at_ms: int) -> Snapshot | None:
