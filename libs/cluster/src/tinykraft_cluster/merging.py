@@ -160,7 +160,7 @@ def _with_share_offset(position: Position, offset: ShareOffset | None) -> Positi
         return replace(position, committed=offset.start)
     # The broker measured the lag after the log's end was read, so the log may have grown.
     log_end = max(position.log_end, offset.start + offset.lag)
-    return replace(position, committed=offset.start, log_end=log_end, skipped=log_end - offset.start - offset.lag)
+    return replace(position, committed=offset.start, log_end=log_end, acknowledged=log_end - offset.start - offset.lag)
 
 
 def with_compaction(groups: Mapping[str, Group], compacted: Mapping[str, bool | None]) -> dict[str, Group]:
@@ -210,7 +210,7 @@ def _group(
         age = None
         if partition is not None and committed is not None and log_end is not None:
             age = ages.get(_next_record(partition, committed)) if committed < log_end else 0.0
-        positions.append(_position(group.group_id, key, committed, partition, owner, age))
+        positions.append(_position(group.group_id, key, committed, partition, owner=owner, age=age))
     topics = group.subscribed | {position.topic for position in positions if position.log_end is None}
     missing = tuple(sorted(topic for topic in topics if (topic, 0) not in partitions))
     return Group(group.group_id, group.state, coordinator, group.members, tuple(positions), group.type, group.epoch, missing)
@@ -221,6 +221,7 @@ def _position(
     key: TopicPartition,
     committed: int | None,
     log: Partition | None,
+    *,
     owner: Member | None = None,
     age: float | None = None,
 ) -> Position:

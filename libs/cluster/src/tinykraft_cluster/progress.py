@@ -188,18 +188,22 @@ class _Assessment:
             return Status.UNKNOWN, Cause.MEASURING
         if not reading.unread:
             return Status.CAUGHT_UP, None
-        obstacle = self._obstacle(position, track)
-        if track.waited_ms >= self._timeout_ms(position, track):
-            if not reading.is_held and self._is_member_busy(track):
-                return Status.UNKNOWN, Cause.BUSY_MEMBER
-            return Status.STUCK, obstacle or Cause.BLOCKED
+        if track.waited_ms < self._timeout_ms(position, track):
+            return self._judge_lag(position, track)
+        if not reading.is_held and self._is_member_busy(track):
+            return Status.UNKNOWN, Cause.BUSY_MEMBER
+        return Status.STUCK, self._obstacle(position, track) or Cause.BLOCKED
+
+    def _judge_lag(self, position: Position, track: Track) -> _Finding:
+        """Tell a backlog from records that only await their commit, which is not overdue."""
+        reading = track.reading
         if reading.committed is not None and _is_new(position, track):
             return Status.CAUGHT_UP, None
         if track.backlog_since_ms is not None and not reading.is_held:
             return _trend(track)
         if reading.committed is not None and track.checkpoints and self._is_on_time(track):
             return Status.CAUGHT_UP, None
-        return Status.UNKNOWN, obstacle or Cause.AWAITING_COMMIT
+        return Status.UNKNOWN, self._obstacle(position, track) or Cause.AWAITING_COMMIT
 
     def _obstacle(self, position: Position, track: Track) -> Cause | None:
         """Return what the cluster itself shows about why an offset does not move."""

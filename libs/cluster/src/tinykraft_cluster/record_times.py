@@ -59,7 +59,7 @@ async def read_at(
         previous_count = len(open_places) + 1
         while 0 < len(open_places) < previous_count:  # until nothing is left, or a request made no progress
             previous_count = len(open_places)
-            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation), denied)
+            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation), denied=denied)
     return results | dict.fromkeys(open_places)  # Places that were never answered map to None.
 
 
@@ -69,6 +69,7 @@ async def _read(
     results: dict[Place, T | None],
     find: Callable[[PartitionData, int], T | None],
     request: FetchRequest,
+    *,
     denied: set[str] | None,
 ) -> None:
     """Send one request, store its results in `results`, and remove answered and failed places from `open_places`."""

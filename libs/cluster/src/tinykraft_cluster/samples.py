@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, advance, pause
-from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS
+from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS  # noqa: PLC0414 - it is part of this module's interface
 from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partition, Position
 
 # Samples that are closer together than this give no meaningful rate.
@@ -81,7 +81,7 @@ def reading_of(group: Group, position: Position, partition: Partition | None = N
     log = partition or position
     start = log.log_start or 0
     next_offset = max(position.committed or 0, start) + position.skipped
-    unread = max(0, position.log_end - next_offset)
+    unread = max(0, position.log_end - next_offset - position.acknowledged)
     # Without their descriptions, all members count as one.
     owner_id = group.group_id if group.member_count is None else position.member
     owner = NO_OWNER if group.member_count == 0 or owner_id is None else zlib.crc32(owner_id.encode())

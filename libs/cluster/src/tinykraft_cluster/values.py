@@ -120,7 +120,8 @@ class Position:
     - `member`, `host`: the member that the partition is assigned to, or None if it is unassigned.
     - `seconds_behind`: the age of the first uncommitted record, or None if that record was not read.
     - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
-      count as lag. For a share group, `committed` is the start offset, and this counts the finished records after it.
+      count as lag.
+    - `acknowledged`: for a share group, whose `committed` is its start offset, the finished records after that. They are no lag.
     - `log_start`, `last_stable`: those of the partition.
     - `is_compacted`: the topic is known to be compacted. Its settings are read only if a group without members lags there.
     """
@@ -138,16 +139,17 @@ class Position:
     log_start: int | None = field(default=None, compare=False)
     last_stable: int | None = field(default=None, compare=False)
     is_compacted: bool = field(default=False, compare=False)
+    acknowledged: int = 0
 
     @property
     def next_offset(self) -> int:
-        """The first offset that the group has not committed and that has not been deleted."""
-        return max(self.committed or 0, self.log_start or 0)
+        """The offset of the record that the group has to finish next. Deleted records and markers are passed over."""
+        return max(self.committed or 0, self.log_start or 0) + self.skipped
 
     @property
     def deleted_unread(self) -> int:
         """The number of offsets between the committed offset and the start of the log. They are part of `lag`."""
-        return 0 if self.committed is None else self.next_offset - self.committed
+        return 0 if self.committed is None else max(0, (self.log_start or 0) - self.committed)
 
     @property
     def past_end(self) -> int:
@@ -160,7 +162,9 @@ class Position:
 
         It is never negative, although the group may have committed after the log end was read.
         """
-        return None if self.committed is None or self.log_end is None else max(0, self.log_end - self.committed - self.skipped)
+        if self.committed is None or self.log_end is None:
+            return None
+        return max(0, self.log_end - self.committed - self.skipped - self.acknowledged)
 
 
 def total_lag(positions: Iterable[Position]) -> int | None:

@@ -12,6 +12,10 @@ from board_web.console.offsets.recorder import Recorder
 from board_web.console.offsets.series import History
 from board_web.console.snapshots import Snapshot
 from board_web.console.templatetags.console import lag_line
+from board_web.console.templatetags.progress import cause_label
+from django.template.loader import render_to_string
+from django.utils import translation
+from tinykraft_cluster.progress import Cause, Progress, Status
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position
 
 pytestmark = pytest.mark.full
@@ -51,6 +55,12 @@ def record(valkey, monkeypatch, settings):
         return snapshot
 
     return record
+
+
+@pytest.fixture
+def own_group(settings):
+    """Make GROUP one of the board's workers, whose commit interval is known."""
+    settings.USERS_REPLAYING = {GROUP: "http://127.0.0.1:1"}
 
 
 def series(snapshot, seconds=60, partition=""):
@@ -115,9 +125,12 @@ def test_recording_continues_when_the_clock_is_set_back(record, valkey):
         ((0, 900), (300, 900), "reads 30 records a second and 0 arrive, so the lag of 600 will be gone in about 20 s."),
         ((0, 100), (10, 900), "80 records arrive a second and the group reads 1.0, too few to clear the lag of 890."),
         ((7, 9), (7, 9), '<a href="/console/topics/orders/0/7">orders-0, offset 7</a>'),
+        ((900, 9), (900, 9), "the committed offset 900 is past the end of orders-0, which is 9."),
+        ((None, 9), (None, 9), "orders-0 has records, but no committed offset."),
         ((7, 9), (7, None), "the lag cannot be measured"),
     ],
 )
+@pytest.mark.usefixtures("own_group")
 def test_group_page_explains_the_lag(record, guest, before, now, sentence):
     record({-10: cluster(before), 0: cluster(now)})
     html = guest.client.get(f"/console/groups/{GROUP}", headers={"Accept-Language": "en"}).text
@@ -125,6 +138,27 @@ def test_group_page_explains_the_lag(record, guest, before, now, sentence):
     assert GROUP not in html
 
 
+def test_group_without_a_chart_has_a_status_that_survives_a_restart(record, guest, monkeypatch):
+    monkeypatch.setattr(recorder, "GROUPS_MAX", 0)
+    record({second - 100: cluster((second, second)) for second in range(0, 60, 5)})
+    record({-20: cluster((55, 60)), 0: cluster((55, 60))})
+    [group] = guest.client.get("/v1/console/groups").json()["items"]
+    assert group["progress"]["partitions"] == [{"topic": "orders", "partition": 0, "status": "stuck", "cause": "blocked"}]
+
+
+@pytest.mark.parametrize("cause", Cause)
+def test_every_cause_is_explained_in_both_languages(cause):
+    group = cluster((7, 9)).groups[GROUP]
+    progress = Progress(Status.UNKNOWN, 2, cause=cause, cause_at=group.positions[0], stuck_in_seconds=5)
+    sentences = {}
+    for language in ("en", "ko"):
+        with translation.override(language):
+            html = render_to_string("console/_progress.html", {"group": group, "progress": progress})
+            sentences[language] = {cause_label(cause), *html.partition("</b>")[2].split(".")[:-1]}
+    assert not sentences["en"] & sentences["ko"]
+
+
+@pytest.mark.usefixtures("own_group")
 def test_api_and_chart_have_the_same_history(record, guest):
     record({-10: cluster((7, 9)), -5: cluster((7, 9)), 0: cluster((7, 29))})
     query = {"group": GROUP, "seconds": 30, "partition": "orders-0"}

@@ -2,7 +2,9 @@
 
 from django import template
 from django.utils.translation import gettext_lazy
-from tinykraft_cluster.progress import Status
+from tinykraft_cluster.progress import Cause, Status
+from tinykraft_cluster.samples import partition_name
+from tinykraft_cluster.values import Position
 
 from board_web.console import diagram
 
@@ -17,6 +19,33 @@ LABELS = {
     Status.NO_MEMBERS: ("■", gettext_lazy("No members")),
     Status.UNKNOWN: ("?", gettext_lazy("Unknown")),
 }
+_CAUSE_LABELS = {
+    Cause.BLOCKED: gettext_lazy("commit overdue"),
+    Cause.UNASSIGNED: gettext_lazy("unassigned partition"),
+    Cause.OPEN_TRANSACTION: gettext_lazy("behind an open transaction"),
+    Cause.NO_COMMIT: gettext_lazy("never committed"),
+    Cause.RECORDS_DELETED: gettext_lazy("records deleted unread"),
+    Cause.OFFSET_PAST_END: gettext_lazy("offset past the end"),
+    Cause.TOPIC_MISSING: gettext_lazy("missing topic"),
+    Cause.COMMITS_STOPPED: gettext_lazy("commits have stopped"),
+    Cause.OFFSETS_MOVED: gettext_lazy("offsets have moved"),
+    Cause.COMPACTED: gettext_lazy("compacted topic"),
+    Cause.BUSY_MEMBER: gettext_lazy("reading another partition"),
+    Cause.AWAITING_COMMIT: gettext_lazy("awaiting a commit"),
+    Cause.MEASURING: gettext_lazy("measuring the trend"),
+    Cause.NO_PARTITIONS: gettext_lazy("no assigned partitions"),
+    Cause.NO_RESPONSE: gettext_lazy("a broker does not respond"),
+}
+
+
+@register.filter
+def cause_label(cause: Cause | None) -> str:
+    return str(_CAUSE_LABELS[cause]) if cause else ""
+
+
+@register.filter
+def partition_label(position: Position) -> str:
+    return partition_name(position.topic, position.partition)
 
 
 @register.filter
