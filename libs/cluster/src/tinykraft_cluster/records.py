@@ -66,9 +66,9 @@ class Outcome(StrEnum):
 class Excerpt:
     """Some records of a partition in offset order, with the partition's first offset and its high watermark.
 
-    Only `scan` and `before(..., with_transactions=True)` include markers in `records` and fill in the remaining fields:
-    `last_stable` is the last stable offset, and `producers` and `outcomes` map the offset of each transactional record to its
-    producer id and its `Outcome`.
+    Only `scan`, `scan_back` and `before(..., with_transactions=True)` include markers in `records` and fill in the remaining
+    fields: `last_stable` is the last stable offset, and `producers` and `outcomes` map the offset of each transactional record to
+    its producer id and its `Outcome`.
     """
 
     log_start: int
@@ -79,6 +79,7 @@ class Excerpt:
     outcomes: Mapping[int, Outcome] = field(default_factory=dict)
 
 
+_Batch = tuple[BatchHeader, memoryview]
 _Entries = deque[tuple[Record | Unreadable | Marker, BatchHeader]]  # Each record with the header of its batch.
 
 
@@ -134,6 +135,54 @@ async def _collect_first(connection: Connection, partition: TopicPartition, span
                 return _last(record) + 1
         next_offset = header.next_offset
     return next_offset
+
+
+async def scan_back(connection: Connection, partition: TopicPartition, offset: int | None, count: int) -> tuple[Excerpt, int]:
+    """Return up to `count` records and markers just before `offset`, and the offset before which the next scan continues.
+
+    None stands for the end of the log. Unlike `before`, it leaves out no record between the two offsets. The log is read to its
+    start when the returned offset is at most the excerpt's `log_start`. It stops early and raises as `scan` does.
+    """
+    log_start, log_end = await _range(connection, partition)
+    end = log_end if offset is None else max(log_start, min(offset, log_end))
+    start, size = end, count
+    for _ in range(RANGES_MAX):
+        batches, start = await _last_batches(connection, partition, range(max(log_start, start - size), start))
+        if batches or start == log_start:
+            break
+        size *= WIDER  # Compaction has emptied this range.
+    entries: _Entries = deque()
+    next_offset = _collect_last(batches, range(start, end), entries, count)
+    excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in entries))
+    return await _with_transactions(connection, partition, excerpt, entries), next_offset
+
+
+async def _last_batches(connection: Connection, partition: TopicPartition, span: range) -> tuple[list[_Batch], int]:
+    """Return the batches at the end of a range of offsets, and the offset from which on they are complete.
+
+    Kafka fetches only forwards. So a range with too many bytes is narrowed until one read reaches its end.
+    """
+    while True:
+        batches = [batch async for batch in _batches(connection, partition, span)]
+        reached = max((header.next_offset for header, _ in batches), default=span.stop)
+        if reached >= span.stop:
+            return [(header, batch) for header, batch in batches if header.base_offset < span.stop], span.start
+        size = max(1, (reached - span.start) // NARROWER)
+        span = span[-size:]
+
+
+def _collect_last(batches: list[_Batch], span: range, entries: _Entries, count: int) -> int:
+    """Prepend the last records in a range of offsets to `entries`, and return the lowest offset that was read."""
+    bytes_left = FETCH_BYTES
+    for header, batch in reversed(batches):
+        for record in reversed(list(_decode_batch(header, batch))):
+            if _last(record) < span.start or record.offset >= span.stop:
+                continue
+            entries.appendleft((record, header))
+            bytes_left -= _size(record)
+            if len(entries) >= count or bytes_left <= 0:
+                return record.offset
+    return span.start
 
 
 def _size(record: Record | Unreadable | Marker) -> int:

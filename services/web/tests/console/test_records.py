@@ -87,13 +87,36 @@ def test_search_misses_and_repeats_nothing_whichever_bound_ends_a_step(staff: Vi
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(module, name, bound)
             assert order(search_all(staff, "?text=")) == list(range(60)), name
+            assert order(reversed(search_all(staff, "?order=newest"))) == list(range(60)), name
+
+
+def test_newest_first_search_ends_at_the_given_time_and_counts_from_the_end(staff: Visitor) -> None:
+    assert search_all(staff, "?order=newest&type=even&since=2100-01-01T00:00:10Z&before=2100-01-01T00:00:16Z") == [14, 12, 10]
+    assert "Offsets searched: 25 of 60." in staff.get(f"{SEARCH}?order=newest").text
+
+
+def test_newest_first_search_of_large_records_misses_none_and_ignores_new_ones(
+    staff: Visitor, log: Any, broker: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    create(broker, "large")
+    for size in (1, 1, 900, 1, 900, 900, 1):
+        log.write("large", b"x" * size)
+    monkeypatch.setattr(records, "FETCH_BYTES", 500)
+    monkeypatch.setattr(records, "READ_BYTES_MAX", 1000)
+    offsets, query = [], "?order=newest"
+    while query:
+        page = staff.get(f"/console/topics/large/search{query}")
+        offsets += map(int, re.findall(r"large-0, offset (\d+)", page.text))
+        query = next_query(page)
+        log.write("large", b"new")
+    assert offsets == [6, 5, 4, 3, 2, 1, 0]
 
 
 def test_an_unreadable_batch_is_reported_once(staff: Visitor, log: Any, broker: str, monkeypatch: pytest.MonkeyPatch) -> None:
     create(broker, "unreadable")
     log.write("unreadable", b"x")
     monkeypatch.setattr(records, "BATCH_RECORDS_MAX", 0)
-    for path in ("search?text=y", "0/0"):
+    for path in ("search?text=y", "search?order=newest", "0/0"):
         page = staff.get(f"/console/topics/unreadable/{path}")
         assert page.text.count("cannot be shown") == 1 and not next_query(page)
 

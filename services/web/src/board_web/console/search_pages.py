@@ -22,6 +22,7 @@ from board_web.console.topic_pages import Topic, topics_of
 from board_web.ui.forms import Form, WholeField
 
 TEXT_MAX = 200
+_NEWEST = "newest"
 STEPS_MAX = 50  # The script pauses after this many steps.
 BOUNDS = {
     "records": searching.RECORDS_MAX,
@@ -45,6 +46,9 @@ class SearchForm(Form):
     type = WholeField(label=_("Event type"), required=False, max_length=TEXT_MAX, widget=forms.TextInput({"list": "types"}))
     since = TimeField(_("Written at or after"))
     before = TimeField(_("Written before"))
+    order = forms.ChoiceField(
+        label=_("Begin with"), required=False, choices=[("oldest", _("The oldest record")), (_NEWEST, _("The newest record"))]
+    )
 
     def __init__(self, data: QueryDict | None, topic: Topic) -> None:
         super().__init__(data)
@@ -87,8 +91,9 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     }
     if form.is_valid():
         cursor = form.cleaned_data["cursor"]
-        step = searching.step(cluster, topic_state, form.criteria(), cursor, for_staff=for_staff)
-        passed, total = searching.progress(topic_state, step.cursor)
+        newest_first = form.cleaned_data["order"] == _NEWEST
+        step = searching.step(cluster, topic_state, form.criteria(), cursor, for_staff=for_staff, newest_first=newest_first)
+        passed, total = searching.progress(topic_state, step.cursor, newest_first=newest_first)
         context |= {"step": step, "passed": passed, "total": total, "has_advanced": step.cursor != cursor}
         if not searching.is_finished(topic_state, step.cursor):
             context["next_cursor"] = step.cursor.encode(topic_state)
