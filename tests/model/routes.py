@@ -293,7 +293,7 @@ FOR_STAFF = {
         /mod/deletion
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
         /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
-        /console/actions/reset/{group} /console/actions/send/{topic}""",
+        /console/actions/reset/{group} /console/actions/delete/{group} /console/actions/send/{topic}""",
     ),
     *_routes("notification", "/v1/notices/{article_id} /v1/internal/blocks /v1/internal/mail /v1/internal/mentions"),
 }
