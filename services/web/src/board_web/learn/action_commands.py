@@ -1,9 +1,11 @@
 """The shell commands that do the same as the console's actions, under `./board up` or Docker Compose."""
 
 import shlex
+from datetime import UTC, datetime
 
 from board_lessons.actions import LOAD_OPTIONS
 from django.conf import settings
+from tinykraft_cluster.values import SHARE, Group
 
 from board_web.deployment import board_command
 from board_web.learn.kafka_writes import OFFSET
@@ -27,9 +29,20 @@ def traffic() -> str:
     return f"{board_command('load')} {shlex.join(LOAD_OPTIONS)}"
 
 
-def reset(group: str, to: str, offset: int | None) -> str:
-    target = [f"--to-{to}", str(offset)] if to == OFFSET else [f"--to-{to}"]
-    return _tool("consumer-groups", "--group", group, "--reset-offsets", "--all-topics", *target, "--execute")
+def reset(group: str, to: str, offset: int | None, scope: str = "", time: datetime | None = None) -> str:
+    partitions = ["--topic", scope] if scope else ["--all-topics"]
+    target = [f"--to-{to}"]
+    if to == OFFSET:
+        target.append(str(offset))
+    elif time is not None:
+        target.append(time.astimezone(UTC).isoformat(timespec="milliseconds"))
+    return _tool("consumer-groups", "--group", group, "--reset-offsets", *partitions, *target, "--execute")
+
+
+def delete(group: Group, topic: str) -> str:
+    tool = "share-groups" if group.type == SHARE else "consumer-groups"
+    action = ["--delete-offsets", "--topic", topic] if topic else ["--delete"]
+    return _tool(tool, "--group", group.group_id, *action)
 
 
 def send(topic: str, key: str, value: str) -> str:

@@ -1,10 +1,11 @@
 """The views of the console's actions, with which a learner tries things on their own board (ADR 0177).
 
-Whoever may start a drill may stop a worker, add a consumer and start traffic. Resetting offsets, rebuilding and sending a record
+Whoever may start a drill may stop a worker, add a consumer and start traffic. Changing a group, rebuilding and sending a record
 need staff. Where `control.action_status` is None, as on a club's board, none of these pages exists.
 """
 
 import logging
+from collections.abc import Mapping
 from http import HTTPStatus
 
 from board_events.topics import TOPICS
@@ -16,11 +17,13 @@ from django.utils.http import url_has_allowed_host_and_scheme, urlencode
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
 from servicekit.rest.problems import Unavailable
+from tinykraft_cluster.values import SHARE, Cluster, Group
 
 from board_web.accounts.models import User
 from board_web.console import access, snapshots
-from board_web.learn import action_commands, control, kafka_writes
-from board_web.learn.action_forms import RecordForm, ResetForm
+from board_web.learn import action_commands, control, group_rules, kafka_writes, reset_plans
+from board_web.learn.action_forms import DeleteForm, RecordForm, ResetForm
+from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in
 
@@ -70,37 +73,103 @@ def _run(request: HttpRequest, user: User) -> HttpResponse:
 @access.form_for_staff
 def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
     """Preview the reset that the query describes. A POST to the same address makes it, unless it has another choice."""
-    service = _require_actions().services.get(group)
+    status = _require_actions()
+    cluster, details = _find_group(request, group)
+    if details.type == SHARE:
+        raise Http404
+    form = ResetForm({"to": kafka_writes.EARLIEST, **request.GET.dict()}, scopes=reset_plans.scopes(cluster, details))
+    if redirect := _to_new_preview(request, form):
+        return redirect
+    moves: list[kafka_writes.Move] = []
+    command, skipped = "", None
+    if form.is_valid():
+        choice = form.cleaned_data
+        try:
+            group_rules.check_reset(details, status, choice["to"])
+            moves = reset_plans.plan(cluster, details, **choice)
+            if choice["to"] == kafka_writes.SKIP:
+                skipped = moves[0].offset - 1
+                choice = choice | {"to": kafka_writes.OFFSET, "offset": moves[0].offset}
+            command = action_commands.reset(group, **choice)
+            if request.method == "POST":
+                # A form that is sent twice, or after the group has moved, must not skip a record that nobody has seen.
+                if skipped is not None and request.POST.get("skipped") != str(skipped):
+                    return see_other(f"?{request.GET.urlencode()}&changed")
+                _refuse_during_drill()
+                kafka_writes.reset(group, moves)
+                log.info("account %d reset the offsets of the group %r", user.id, group)
+                return see_other(reverse("console:group", args=[group]))
+        except kafka_writes.Failed as error:
+            form.add_error(None, str(error))
+    service = status.services.get(group)
+    context = {
+        "group": details,
+        "moves": moves,
+        "skipped": skipped,
+        "command": command,
+        "stores_positions": group_rules.stores_positions(details, status),
+        "rebuild_command": service and action_commands.manage(service, "rebuild"),
+        "rebuild_minutes": REBUILD_SECONDS_MAX // 60,
+    }
+    return _preview_page(request, "learn/reset.html", form, context)
+
+
+@access.form_for_staff
+def delete(request: HttpRequest, user: User, group: str) -> HttpResponse:
+    """Preview the deletion of a group, or with `?topic=` of its offsets there. A POST makes it, as for a reset."""
+    status = _require_actions()
+    cluster, details = _find_group(request, group)
+    positions = [position for position in details.positions if position.committed is not None]
+    topics = [] if details.type == SHARE else sorted({position.topic for position in positions})
+    form = DeleteForm(request.GET.dict(), topics)
+    if redirect := _to_new_preview(request, form):
+        return redirect
+    topic = command = ""
+    if form.is_valid():
+        topic = form.cleaned_data["topic"]
+        try:
+            group_rules.check_deletion(details, status, topic)
+            command = action_commands.delete(details, topic)
+            if request.method == "POST":
+                _refuse_during_drill()
+                if topic:
+                    kafka_writes.delete_offsets(cluster, details, topic)
+                else:
+                    kafka_writes.delete_group(cluster, details)
+                log.info("account %d deleted the offsets of the group %r for %s", user.id, group, topic or "all topics")
+                # Kafka also removes a group that has neither members nor offsets left.
+                remains = bool(topic) and len(topics) > 1
+                return see_other(reverse("console:group", args=[group]) if remains else reverse("console:groups"))
+        except kafka_writes.Failed as error:
+            form.add_error(None, str(error))
+    deleted = [position for position in positions if not topic or position.topic == topic]
+    context = {"group": details, "topic": topic, "positions": deleted, "command": command}
+    return _preview_page(request, "learn/delete.html", form, context)
+
+
+def _find_group(request: HttpRequest, name: str) -> tuple[Cluster, Group]:
     cluster = snapshots.shown(request).cluster
-    if group not in cluster.groups:
-        raise Http404 if cluster.groups_complete else Unavailable(f"the coordinator of {group} does not answer")
-    form = ResetForm({"to": kafka_writes.EARLIEST, **request.GET.dict()})
+    group = cluster.groups.get(name) or cluster.share_groups.get(name)
+    if group is None:
+        raise Http404 if cluster.groups_complete else Unavailable(f"the coordinator of {name} does not answer")
+    return cluster, group
+
+
+def _to_new_preview(request: HttpRequest, form: Form) -> HttpResponse | None:
+    """Redirect a POST that asks for a preview, or whose choice is not the previewed one, to which `form` is bound."""
     posted = {name: request.POST[name] for name in form.fields if name in request.POST}
     if "preview" in request.POST:
         return see_other(f"?{urlencode(posted)}")
     if any(value != form.data.get(name, "") for name, value in posted.items()):
         return see_other(f"?{urlencode(posted)}&changed")
-    moves, command = [], ""
-    if form.is_valid():
-        moves = kafka_writes.plan_reset(cluster, cluster.groups[group], **form.cleaned_data)
-        command = action_commands.reset(group, **form.cleaned_data)
-    if request.method == "POST" and form.is_valid():
-        try:
-            _refuse_during_drill()
-            kafka_writes.reset(group, moves)
-        except kafka_writes.Failed as error:
-            form.add_error(None, str(error))
-        else:
-            log.info("account %d reset the offsets of the group %r", user.id, group)
-            return see_other(reverse("console:group", args=[group]))
-    context = {
-        "group": cluster.groups[group],
-        "moves": moves,
-        "command": command,
-        "rebuild_command": service and action_commands.manage(service, "rebuild"),
-        "rebuild_minutes": REBUILD_SECONDS_MAX // 60,
-    }
-    return form_page(request, "learn/reset.html", form, **context)
+    return None
+
+
+def _preview_page(request: HttpRequest, template: str, form: Form, context: Mapping[str, object]) -> HttpResponse:
+    """Render a preview. One that explains why the action is not possible is no failed request, unless it was a POST."""
+    if request.method == "GET" and form.non_field_errors():
+        return render(request, template, {"form": form, **context})
+    return form_page(request, template, form, **context)
 
 
 @access.form_for_staff

@@ -12,10 +12,10 @@ from board_lessons.actions import SECONDS, Action, Kind, State, Status
 from django import template
 from django.template import Context
 from django.utils.translation import gettext_noop
-from tinykraft_cluster.values import Group
+from tinykraft_cluster.values import Group, Position
 
 from board_web.console import access
-from board_web.learn import action_commands, control, kafka_writes
+from board_web.learn import action_commands, control, group_rules, kafka_writes
 from board_web.live.parts import PARTS_ALONE
 
 register = template.Library()
@@ -39,7 +39,7 @@ class Button:
 
 
 @register.inclusion_tag("learn/_actions.html", takes_context=True)
-def group_actions(context: Context, group: Group) -> dict[str, Any]:
+def group_actions(context: Context, group: Group, stuck_at: Position | None = None) -> dict[str, Any]:
     """Show the buttons for traffic and, if the group is one of the board's, for its worker."""
     status = _status(context)
     if status is None:
@@ -55,7 +55,8 @@ def group_actions(context: Context, group: Group) -> dict[str, Any]:
             (LABELS[Kind.CONSUMER][0], action_commands.manage(service, "worker")),
         ]
     listed = [action for action in status.actions if action.group in ("", name)]
-    return _panel(context, offered, listed) | {"group": name, "commands": commands}
+    skip_scope = "" if group_rules.stores_positions(group, status) else _skip_scope(group, stuck_at)
+    return _panel(context, offered, listed) | {"group": name, "commands": commands, "skip_scope": skip_scope}
 
 
 @register.inclusion_tag("learn/_actions.html", takes_context=True)
@@ -73,6 +74,18 @@ def traffic_actions(context: Context) -> dict[str, Any]:
 @register.inclusion_tag("learn/_send_link.html")
 def send_record_link(topic: str) -> dict[str, Any]:
     return {"topic": topic, "is_offered": control.action_status() is not None and kafka_writes.takes_records(topic)}
+
+
+@register.inclusion_tag("learn/_delete_link.html", takes_context=True)
+def delete_group_link(context: Context, group: Group) -> dict[str, Any]:
+    return {"group": group.group_id, "is_offered": _status(context) is not None and context["request"].user.is_staff}
+
+
+def _skip_scope(group: Group, stuck_at: Position | None) -> str:
+    """Propose the partition in which to skip a record: where the group is stuck, or else where it lags most."""
+    lagging = [position for position in group.positions if position.lag]
+    proposed = stuck_at or max(lagging, key=lambda position: position.lag or 0, default=None)
+    return "" if proposed is None else f"{proposed.topic}:{proposed.partition}"
 
 
 def _status(context: Context) -> Status | None:
