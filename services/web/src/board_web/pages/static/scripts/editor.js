@@ -120,7 +120,7 @@ async function showPreview(button) {
 }
 
 addEventListener("click", (event) => {
-  const button = event.target.closest?.("button[name=preview]");
+  const button = event.target.closest?.("form:has([name=content]) button[name=preview]");
   if (!button) return;
   event.preventDefault();
   if (button.form.elements.content.reportValidity()) showPreview(button);
