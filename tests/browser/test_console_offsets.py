@@ -59,3 +59,18 @@ def test_own_group_appears_and_its_lag_is_drawn_and_explained(config, visitor):
         return page.evaluate(f"{CHART}.tooltip.body?.flatMap(part => part.lines)")
 
     wait_until(lambda: values_on_hover() == ["Committed: 0", "End offset: 100", "Lag: 100"], "the values on hover")
+
+
+def test_staff_find_a_group_on_a_phones_first_screen_and_skip_its_record(config, visitor, board):
+    staff = visitor(language="en", width=360)
+    board.must("staff", staff.join())
+    page = staff.open("/console")
+    box = page.locator(".flow-box", has_text=GROUP)
+    expect(box).to_be_in_viewport(ratio=0.99)
+    box.click()
+    page.get_by_role("link", name="Reset offsets").click()
+    page.get_by_label("Partitions", exact=True).select_option(f"{TOPIC}:0")
+    page.get_by_label("Reset to").select_option("skip")
+    staff.press("Preview")
+    staff.press("Skip this record")
+    expect(page.locator("[data-live=positions] [data-label=Committed]")).to_have_text("1")

@@ -36,8 +36,8 @@ def test_group_page_matches_kafka_consumer_groups(board: RunningBoard) -> None:
     def is_the_same() -> bool:
         # GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID
         expected = [[f"{line[1]}-{line[2]}", *line[3:8]] for line in described(board, "consumer-groups", "--group", "popular")]
-        # The page has one more column than the tool, at index 4, and its numbers have thousands separators.
-        shown = [[cell.replace(",", "") for cell in cells[:4] + cells[5:]] for cells in rows(board, "/console/groups/popular")]
+        # The page has two more columns than the tool, at index 4 and at the end, and its numbers have thousands separators.
+        shown = [[cell.replace(",", "") for cell in cells[:4] + cells[5:-1]] for cells in rows(board, "/console/groups/popular")]
         print(f"the page: {shown}\nthe tool: {expected}")
         return sorted(shown) == sorted(expected) and any(line[1].isdigit() for line in expected)
 

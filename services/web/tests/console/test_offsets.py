@@ -6,13 +6,16 @@ import time
 from dataclasses import replace
 
 import pytest
-from board_web.console import diagram, snapshot_store, snapshots
+from board_web.console import diagram, snapshot_store, snapshots, topic_pages
 from board_web.console.offsets import recorder, store
 from board_web.console.offsets.recorder import Recorder
 from board_web.console.offsets.series import History
 from board_web.console.snapshots import Snapshot
 from board_web.console.templatetags.console import lag_line
+from board_web.console.templatetags.progress import cause_label
+from django.urls import reverse
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position
+from tinykraft_cluster.verdicts import Cause
 
 pytestmark = pytest.mark.full
 GROUP = "<b>team/a"
@@ -165,6 +168,42 @@ def test_abandoned_groups_do_not_displace_a_running_one():
     drawn = diagram.draw(replace(running, groups=abandoned | running.groups), [], {})
     assert GROUP in [reader.group for reader in drawn.readers]
     assert drawn.more_groups == 21 - diagram.GROUPS_MAX
+
+
+def test_trouble_gets_room_first_and_a_group_is_joined_only_to_its_topics():
+    partitions, groups = {}, {}
+    for number in range(10, 35):
+        topic, name = f"topic-{number}", f"group-{number}"
+        partitions |= {(topic, index): Partition(topic, index, 1, 1, (1,), (1,), log_end=9) for index in range(10)}
+        groups[name] = Group(name, "Empty", 1, (), (Position(name, topic, 9, 2 if number == 34 else 9, 9),))
+    drawn = diagram.draw(replace(cluster(), partitions=partitions, groups=groups), [], {})
+    assert drawn.readers[0].group == "group-34"
+    topics = {topic.name: topic for topic in drawn.topics}
+    assert [edge.group for edge in topics["topic-34"].edges] == ["group-34"]
+    assert topics["article-topic"].edges == ()
+    assert [cursor.lag for log in topics["topic-34"].logs for cursor in log.cursors] == [7]
+
+
+def test_a_lasting_offset_past_the_end_is_marked_on_every_page(record, guest, monkeypatch):
+    monkeypatch.setattr(topic_pages, "ask_each", lambda cluster, requests: [])
+    record({second: cluster((1000, 512), (5, 5)) for second in range(-30, 1, 2)})
+    guest.client.defaults["HTTP_ACCEPT_LANGUAGE"] = "en"
+    cause = str(cause_label(Cause.OFFSET_PAST_END))
+    front = guest.get("/console").text
+    assert cause in front and "past end" in front and "! 1,000" in front
+    assert cause in guest.get("/console/groups").text
+    assert "488 past the end of the log" in guest.get("/console/topics/orders").text
+    first, second = re.findall('<td class="status">(.*?)</td>', guest.get(reverse("console:group", args=[GROUP])).html, re.DOTALL)
+    assert cause in first and "Caught up" in second
+
+
+def test_a_share_group_has_its_lag_and_status_on_every_page(record, guest, monkeypatch):
+    monkeypatch.setattr(topic_pages, "ask_each", lambda cluster, requests: [])
+    group = Group("mailers", "Empty", 1, (), (Position("mailers", "orders", 0, 592, 5000),), "share")
+    record({0: replace(cluster((5000, 5000)), share_groups={"mailers": group})})
+    for path in ("", "/groups", "/groups/mailers", "/topics/orders"):
+        html = guest.get(f"/console{path}").html
+        assert "4,408" in html and 'data-status="no_members"' in html, path
 
 
 def test_small_lag_chart_draws_no_line_through_a_gap():

@@ -5,14 +5,18 @@ and a lag of thousands still fits. The scale is fixed, so a growing lag always w
 """
 
 import math
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS, USER_TOPIC
-from tinykraft_cluster.progress import Progress, Status, assess
+from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.samples import Sample, Window, latest_window, partition_name, partition_names
 from tinykraft_cluster.values import Cluster, Group, Partition, Position
+from tinykraft_cluster.verdicts import Cause, Status, Verdict
 
+from board_web.console import queues
+from board_web.console.group_status import in_topic, trouble_at, trouble_of
 from board_web.console.offsets.recorder import by_importance
 
 PRODUCERS = {ARTICLE_TOPIC: "article", COMMENT_TOPIC: "comment", USER_TOPIC: "web"}  # The service that owns each topic.
@@ -40,6 +44,7 @@ class Cursor:
     lag: int | None
     has_committed: bool
     is_late: bool
+    is_past_end: bool = False
 
 
 @dataclass(frozen=True)
@@ -56,6 +61,15 @@ class Log:
 
 
 @dataclass(frozen=True)
+class Edge:
+    """The arrow from a topic to a group that reads it, with the group's rate in that topic."""
+
+    group: str
+    per_second: float | None
+    is_flowing: bool
+
+
+@dataclass(frozen=True)
 class Topic:
     """A topic, and for the board's own its producing service and the number of `unsent` events in that service's outbox."""
 
@@ -66,6 +80,7 @@ class Topic:
     is_flowing: bool
     logs: tuple[Log, ...]
     more_partitions: int
+    edges: tuple[Edge, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -77,51 +92,94 @@ class Reader:
 
 @dataclass(frozen=True)
 class Diagram:
+    """`past_end` has the positions that stay beyond their log's end, also those of groups for which there is no room."""
+
     topics: tuple[Topic, ...]
     readers: tuple[Reader, ...]
     more_groups: int
     more_topics: int
+    past_end: frozenset[Position] = frozenset()
 
 
 def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int | None]) -> Diagram:
-    """Build the diagram of the board's topics, the consumer groups, and the other topics that those read."""
-    groups = sorted(by_importance(cluster)[:GROUPS_MAX], key=lambda group: group.group_id)
-    positions = [position for group in groups for position in group.positions]
-    other_topics = sorted({position.topic for position in positions} - {*TOPICS})
-    topic_names = [*TOPICS, *other_topics]
-    rate_window, news_window = latest_window(samples), latest_window(samples, NEW_MS)
-    readers = tuple(Reader(group.group_id, assess(group, samples), _has_read(group, news_window)) for group in groups)
-    caught_up = {reader.group for reader in readers if reader.progress.status == Status.CAUGHT_UP}
-    topics = []
-    for name in topic_names[:TOPICS_MAX]:
-        partitions = [cluster.partitions[key] for key in sorted(key for key in cluster.partitions if key[0] == name)]
-        names = [partition_name(name, partition.index) for partition in partitions]
-        producer = PRODUCERS.get(name, "")
-        topic = Topic(
-            name,
-            producer,
-            unsent=unsent.get(producer),
-            per_second=None if rate_window is None else rate_window.per_second(rate_window.produced(names)),
-            is_flowing=news_window is not None and news_window.produced(names) > 0,
-            logs=tuple(_log(cluster, partition, positions, caught_up, news_window) for partition in partitions[:PARTITIONS_MAX]),
-            more_partitions=len(partitions[PARTITIONS_MAX:]),
-        )
-        topics.append(topic)
+    """Build the diagram of the board's topics, the groups, and the other topics that those read.
+
+    Trouble decides what gets room. Everything else keeps its place, so that a brief lag moves nothing on an open page.
+    """
+    ranking = _worst_first(cluster, samples)
+    readers = sorted(ranking[:GROUPS_MAX], key=lambda reader: (-trouble_of(reader.progress), reader.group))
+    verdicts = [verdict for reader in readers for verdict in reader.progress.partitions]
+    other_topics = dict.fromkeys(verdict.position.topic for verdict in verdicts if verdict.position.topic not in TOPICS)
+    existing_topics = {topic for topic, _ in cluster.partitions}
+    names = [*TOPICS, *(name for name in other_topics if name in existing_topics)]
+    by_topic = {name: [verdict for verdict in verdicts if verdict.position.topic == name] for name in names}
+    shown = sorted(names, key=lambda name: -_trouble_in(by_topic[name]))[:TOPICS_MAX]
+    all_verdicts = (verdict for reader in ranking for verdict in reader.progress.partitions)
     return Diagram(
-        tuple(topics), readers, more_groups=len(cluster.groups) - len(groups), more_topics=len(topic_names) - len(topics)
+        tuple(_topic(cluster, name, by_topic[name], samples, unsent) for name in names if name in shown),
+        tuple(readers),
+        more_groups=len(ranking) - len(readers),
+        more_topics=len(names) - len(shown),
+        past_end=frozenset(verdict.position for verdict in all_verdicts if verdict.cause == Cause.OFFSET_PAST_END),
     )
 
 
-def _log(cluster: Cluster, partition: Partition, positions: list[Position], caught_up: set[str], window: Window | None) -> Log:
+def _worst_first(cluster: Cluster, samples: Sequence[Sample]) -> list[Reader]:
+    """Rank the groups. The task queues have a page of their own, so their groups are included only while in trouble."""
+    window = latest_window(samples, NEW_MS)
+    groups = {group.group_id: group for group in by_importance(cluster)} | dict(cluster.share_groups)
+    readers = []
+    for name, group in groups.items():
+        progress = assess(group, samples)
+        if progress.is_in_trouble or not queues.has_tasks(name):
+            readers.append(Reader(name, progress, _has_read(group, window)))
+    return sorted(readers, key=lambda reader: -trouble_of(reader.progress))
+
+
+def _topic(
+    cluster: Cluster, name: str, verdicts: list[Verdict], samples: Sequence[Sample], unsent: Mapping[str, int | None]
+) -> Topic:
+    rate_window, news_window = latest_window(samples), latest_window(samples, NEW_MS)
+    indexes = sorted(index for topic, index in cluster.partitions if topic == name)
+    names = [partition_name(name, index) for index in indexes]
+    by_index: dict[int, list[Verdict]] = defaultdict(list)
+    for verdict in sorted(verdicts, key=lambda verdict: verdict.position.group):
+        by_index[verdict.position.partition].append(verdict)
+    shown = sorted(indexes, key=lambda index: -_trouble_in(by_index[index]))[:PARTITIONS_MAX]
+    group_names = sorted({verdict.position.group for verdict in verdicts})
+    producer = PRODUCERS.get(name, "")
+    return Topic(
+        name,
+        producer,
+        unsent=unsent.get(producer),
+        per_second=None if rate_window is None else rate_window.per_second(rate_window.produced(names)),
+        is_flowing=news_window is not None and news_window.produced(names) > 0,
+        logs=tuple(_log(cluster, cluster.partitions[name, index], by_index[index], news_window) for index in sorted(shown)),
+        more_partitions=len(indexes) - len(shown),
+        edges=tuple(
+            _edge(in_topic(cluster.groups.get(group) or cluster.share_groups[group], name), samples) for group in group_names
+        ),
+    )
+
+
+def _edge(group: Group, samples: Sequence[Sample]) -> Edge:
+    return Edge(group.group_id, assess(group, samples).consumed_per_second, _has_read(group, latest_window(samples, NEW_MS)))
+
+
+def _trouble_in(verdicts: list[Verdict]) -> int:
+    return max(map(trouble_at, verdicts), default=0)
+
+
+def _log(cluster: Cluster, partition: Partition, verdicts: list[Verdict], window: Window | None) -> Log:
     cursors = tuple(
         Cursor(
-            position.group,
-            position.lag,
-            has_committed=position.committed is not None,
-            is_late=bool(position.lag) and position.group not in caught_up,
+            verdict.position.group,
+            verdict.position.lag,
+            has_committed=verdict.position.committed is not None,
+            is_late=bool(verdict.position.lag) and verdict.status != Status.CAUGHT_UP,
+            is_past_end=verdict.cause == Cause.OFFSET_PAST_END,
         )
-        for position in positions
-        if (position.topic, position.partition) == (partition.topic, partition.index)
+        for verdict in verdicts
     )
     return Log(
         partition.topic,

@@ -6,18 +6,20 @@ from django.core.exceptions import BadRequest
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from servicekit.rest.problems import Unavailable
-from tinykraft_cluster.progress import Status, assess
+from tinykraft_cluster.progress import assess
 from tinykraft_cluster.samples import partition_name
 from tinykraft_cluster.values import SHARE, Group, total_lag
+from tinykraft_cluster.verdicts import Cause, Status
 
 from board_web.console import chart_library, dead_letters, descriptions, snapshots
 from board_web.console.access import readable
+from board_web.console.group_status import trouble_at, trouble_of
 from board_web.console.offsets.recorder import recorded_groups
 from board_web.console.offsets.serializers import HistoryQuery, SeriesOutput
 from board_web.console.offsets.series import History, recent_samples
 from board_web.site import mode
 
-ROWS_MAX = 100  # If a group has more partitions, those with the highest lag are shown.
+ROWS_MAX = 100  # If a group has more partitions, those in trouble and those with the highest lag are shown.
 RANGES_SECONDS = (60, 300, 600, 3600, 6 * 3600, 24 * 3600)  # The choices for the chart.
 DEFAULT_RANGE_SECONDS = 300
 
@@ -29,6 +31,7 @@ class Summary:
     group: Group
     letters: int
     status: Status = Status.UNKNOWN
+    cause: Cause | None = None
 
     @property
     def lag(self) -> int | None:
@@ -43,16 +46,14 @@ class Summary:
 
 @readable  # Admits whoever may read the console.
 def show_all(request: HttpRequest) -> HttpResponse:
-    """List the groups, or with `?group=` those whose names contain that text."""
+    """List the groups, worst first, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
     counts = dead_letters.counts(snapshot.cluster)
     all_groups = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
     samples = recent_samples(snapshot)
-    groups = [
-        Summary(group, counts.get(name, 0), assess(group, samples).status)
-        for name, group in all_groups
-        if wanted.lower() in name.lower()
-    ]
+    assessed = [(group, assess(group, samples)) for name, group in all_groups if wanted.lower() in name.lower()]
+    assessed.sort(key=lambda pair: -trouble_of(pair[1]))
+    groups = [Summary(group, counts.get(group.group_id, 0), progress.status, progress.cause) for group, progress in assessed]
     context = {
         "snapshot": snapshot,
         "groups": groups,
@@ -72,28 +73,24 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         raise Unavailable(f"the coordinator of {group} does not answer")
     if details is None:
         raise Http404
-    if details.type == SHARE:  # A share group (KIP-932) has no committed offsets to show.
-        members = sorted(details.members, key=lambda member: member.member_id)[:ROWS_MAX]
-        share_context = {
-            "snapshot": snapshot,
-            "group": details,
-            "members": members,
-            "left_out": len(details.members) - len(members),
-        }
-        return render(request, "console/share_group.html", share_context)
-    positions = sorted(details.positions, key=lambda position: -(position.lag or 0))[:ROWS_MAX]
-    positions.sort(key=lambda position: (position.topic, position.partition))
-    context = {
+    progress = assess(details, recent_samples(snapshot))
+    verdicts = sorted(progress.partitions, key=lambda verdict: (-trouble_at(verdict), -(verdict.position.lag or 0)))[:ROWS_MAX]
+    verdicts.sort(key=lambda verdict: (verdict.position.topic, verdict.position.partition))
+    positions = [verdict.position for verdict in verdicts]
+    context: dict[str, object] = {
         "snapshot": snapshot,
         "group": details,
-        "positions": positions,
+        "progress": progress,
+        "rows": list(zip(positions, verdicts, strict=True)),
         "left_out": len(details.positions) - len(positions),
+    }
+    if details.type == SHARE:  # The members of a share group (KIP-932) share its partitions, so they get a table of their own.
+        members = sorted(details.members, key=lambda member: member.member_id)[:ROWS_MAX]
+        context |= {"members": members, "more_members": len(details.members) - len(members)}
+        return render(request, "console/share_group.html", context)
+    context |= {
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
-        "progress": assess(details, recent_samples(snapshot)),
-        "has_committed": bool(positions) and all(position.committed is not None for position in details.positions),
-        "knows_ends": all(position.log_end is not None for position in details.positions),
-        "is_reconciling": details.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
         "partition_names": tuple(partition_name(position.topic, position.partition) for position in positions),
         "ranges": RANGES_SECONDS,
         "default_range": DEFAULT_RANGE_SECONDS,

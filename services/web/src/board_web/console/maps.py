@@ -63,6 +63,7 @@ class Reader:
 
     committed: int | None
     lag: int | None
+    is_past_end: bool = False
 
 
 @dataclass(frozen=True)
@@ -115,8 +116,18 @@ class Map:
         return sum(topic.unconfirmed for topic in self.folded)
 
 
-def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = (), *, is_current: bool = True) -> Map:
-    """Build the map of the topics in `names`, or else of the board's own. `about` names the consumer groups to prefer."""
+def draw(
+    cluster: Cluster,
+    names: Collection[str] = (),
+    about: Collection[str] = (),
+    *,
+    is_current: bool = True,
+    past_end: Collection[Position] = (),
+) -> Map:
+    """Build the map of the topics in `names`, or else of the board's own.
+
+    `about` names the consumer groups to prefer. `past_end` has the positions that are known to stay beyond their log's end.
+    """
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
@@ -125,12 +136,15 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
     places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}  # Each broker's column number.
     groups = readers(cluster, row_topics, about)
     all_positions = [position for name in groups for position in cluster.groups[name].positions]
-    positions = {(position.group, position.topic, position.partition): position for position in all_positions}
+    cells = {
+        (position.group, position.topic, position.partition): Reader(position.committed, position.lag, position in past_end)
+        for position in all_positions
+    }
     return Map(
         tuple(_column(cluster, cluster.brokers[node_id]) for node_id in places),
         groups,
         tuple(
-            _row(cluster, places, partition, groups, positions, is_known=is_isr_known(cluster, partition, is_current=is_current))
+            _row(cluster, places, partition, groups, cells, is_known=is_isr_known(cluster, partition, is_current=is_current))
             for topic in row_topics
             for partition in topics[topic]
         ),
@@ -203,11 +217,10 @@ def _row(
     places: dict[int, int],
     partition: Partition,
     groups: tuple[str, ...],
-    positions: dict[tuple[str, str, int], Position],
+    cells: dict[tuple[str, str, int], Reader],
     *,
     is_known: bool,
 ) -> Row:
-    group_positions = [positions.get((group, partition.topic, partition.index)) for group in groups]
     return Row(
         partition.topic,
         partition.index,
@@ -215,7 +228,7 @@ def _row(
             _tile(cluster.brokers[node_id], place % _COLOURS, partition, is_known=is_known) for node_id, place in places.items()
         ),
         partition.log_end,
-        tuple(None if position is None else Reader(position.committed, position.lag) for position in group_positions),
+        tuple(cells.get((group, partition.topic, partition.index)) for group in groups),
         partition.last_stable if partition.held_back else None,
     )
 

@@ -7,13 +7,17 @@ from functools import partial
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.settings import Setting, partition_bytes, topic_settings
-from tinykraft_cluster.values import Cluster, Partition, total_lag
+from tinykraft_cluster.values import Cluster, Partition
+from tinykraft_cluster.verdicts import Cause
 
 from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 from board_web.console.certainty import count_unconfirmed
+from board_web.console.group_status import in_topic, trouble_of
+from board_web.console.offsets.series import recent_samples
 
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
 # If a topic has more partitions, under-replicated ones come first and the rest is left out.
@@ -77,7 +81,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
         "topic": topic_state,
         "rows": [(partition, sizes.get(partition.index), _unconfirmed(snapshot, partition)) for partition in row_partitions],
         "left_out": len(topic_state.partitions) - len(row_partitions),
-        "groups": _lags(cluster, topic),
+        "groups": _readers(snapshot, topic),
         "settings": settings,
     }
     return render(request, "console/topic.html", context)
@@ -87,10 +91,17 @@ def _unconfirmed(snapshot: snapshots.Snapshot, *partitions: Partition) -> int:
     return count_unconfirmed(snapshot.cluster, partitions, is_current=snapshot.is_current)
 
 
-def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
-    """Return each group that consumes the topic, with its lag there."""
-    by_group = {name: [row for row in group.positions if row.topic == topic] for name, group in cluster.groups.items()}
-    return [(name, total_lag(positions)) for name, positions in by_group.items() if positions]
+def _readers(snapshot: snapshots.Snapshot, topic: str) -> list[tuple[str, Progress, int]]:
+    """Return each group that reads the topic, worst first, with its progress there and by how much it is past the end."""
+    samples = recent_samples(snapshot)
+    readers = []
+    for name, group in (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items()):
+        part = in_topic(group, topic)
+        if part.positions:
+            progress = assess(part, samples)
+            past_end = sum(verdict.position.past_end for verdict in progress.partitions if verdict.cause == Cause.OFFSET_PAST_END)
+            readers.append((name, progress, past_end))
+    return sorted(readers, key=lambda reader: -trouble_of(reader[1]))
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:

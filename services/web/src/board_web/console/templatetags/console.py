@@ -15,6 +15,7 @@ from django.template.loader import get_template
 from django.utils.html import escape, format_html
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, gettext, gettext_lazy
+from tinykraft_cluster.values import Position
 
 from board_web.console import maps
 from board_web.console.certainty import known_lag
@@ -49,10 +50,16 @@ def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
-def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
+def cluster_map(
+    context: template.Context,
+    snapshot: Snapshot,
+    topics: Collection[str] = (),
+    about: str = "",
+    past_end: Collection[Position] = (),
+) -> dict[str, Any]:
     """Render the table of partitions and brokers. `about` has the groups to prefer as columns, separated by spaces."""
     request, language = context["request"], get_language() or ""
-    table = maps.draw(snapshot.cluster, topics, about.split(), is_current=snapshot.is_current)
+    table = maps.draw(snapshot.cluster, topics, about.split(), is_current=snapshot.is_current, past_end=past_end)
     earlier_maps = sum(name.startswith("map") for name in noted(request))  # `noted` names the live elements rendered so far.
     return {
         "request": request,
@@ -168,6 +175,8 @@ def _reader(reader: maps.Reader | None) -> str:
         return "<td><span>–</span></td>"
     if reader.lag is None:
         return f'<td class="unknown"><span>{number(reader.committed)}</span> ?</td>'
+    if reader.is_past_end:
+        return f'<td class="lag">! <span>{number(reader.committed)}</span></td>'
     css_class, lag_text = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
     return f'<td class="{css_class}"><span>{number(reader.committed)}</span> {lag_text}</td>'
 
