@@ -64,6 +64,10 @@ class SortedSets:
             entries = [(score, member) for member, score in self._scores[key].items() if lowest <= score <= highest]
         return [member for _, member in sorted(entries)]
 
+    def zrevrangebyscore(self, key: str, high: Bound, low: Bound, *, start: int, num: int) -> list[bytes]:
+        newest_first = self.zrangebyscore(key, low, high)[::-1]
+        return newest_first[start : start + num]
+
     def zremrangebyscore(self, key: str, low: Bound, high: Bound) -> None:
         for member in self.zrangebyscore(key, low, high):
             del self._scores[key][member]

@@ -1,7 +1,6 @@
 """Finds the Celery queues in the Kafka cluster by their topic names, and counts their tasks for the console.
 
 The console's periodic snapshots of the cluster lack the counts, so `tinykraft_celery`, our Celery transport for Kafka, reads them
-from django.conf import settings
 from the queues' records on demand. Concurrent viewers share one count, and a page waits at most TIMEOUT_SECONDS for it. Task
 arguments never leave this module.
 """
@@ -14,6 +13,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
 from board_lessons.drill import PLAYGROUND
+from django.conf import settings
 from servicekit.runtime.kafka_config import client_file
 from servicekit.tasks.queues import NAMESPACE
 from tinykraft_celery.admin import Counts, Queue
