@@ -31,6 +31,7 @@ from rich.console import Console
 from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
 
+from bench.board import standalone
 from bench.harness.requirements import NotRun
 from bench.harness.usage import cpu_seconds, process_trees, resident_mb
 from bench.report import board_table
@@ -53,6 +54,7 @@ BOUNDS = {
     "kill -9 to new leaders on the page, worst, s": 1.0,
     "CPU for the history of offsets, idle, %": 0.5,
     "memory for a day of that history, MB": 5.0,
+    **standalone.BOUNDS,
 }
 # The page records the time itself, so that polling it adds no delay. A broker's column index is its node id.
 NOTE_NEW_LEADERS = """(killed) => {
@@ -248,7 +250,7 @@ def measure(options: argparse.Namespace) -> list[Figures]:
         with Visitor(chromium, board.urls["web"]) as visitor:
             found.append(new_leaders(board, visitor.open("/console"), options.kills))
     console.print("recording offsets on an idle board")
-    return [*found, history(options.seconds)]
+    return [*found, history(options.seconds), standalone.measure(options.rounds * options.seconds)]
 
 
 def main(argv: list[str]) -> int:

@@ -36,8 +36,8 @@ def run(servers, monkeypatch, capsys):
     monkeypatch.setattr(groups, "require_running", lambda data: (SimpleNamespace(bootstrap_servers=servers), None))
     monkeypatch.setattr(group_watch, "REQUEST_TIMEOUT_SECONDS", 60)
 
-    async def two_polls(bootstrap_servers):
-        polls = group_watch.poll_groups(bootstrap_servers)
+    async def two_polls(bootstrap_servers, security):
+        polls = group_watch.poll_groups(bootstrap_servers, security)
         yield await anext(polls)
         yield await anext(polls)
 
@@ -64,6 +64,14 @@ def test_program_that_passes_only_the_data_directory_gets_all_groups(run, capsys
 def test_unknown_group_is_refused_with_the_known_ones(run, options):
     with pytest.raises(CliError, match=r"no consumer group 'othre'; choose one of .*other"):
         run("othre", *options)
+
+
+def test_another_cluster_needs_no_board(servers, run, monkeypatch):
+    monkeypatch.delattr(groups, "require_running")
+    _, row = run("other", "--bootstrap-server", f"PLAINTEXT://{servers}").splitlines()
+    assert row.split()[:6] == ["other", "orders", "0", "5", "5", "0"]
+    with pytest.raises(CliError, match="needs --bootstrap-server"):
+        run("--command-config", "client.properties")
 
 
 def test_json_has_status_and_rates(run):

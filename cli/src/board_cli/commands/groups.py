@@ -7,6 +7,7 @@ import argparse
 import asyncio
 import json
 import math
+import sys
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing
@@ -16,9 +17,11 @@ from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.table import Table
 from rich.text import Text
-from tinykraft_cluster.progress import Status
+from tinykraft_cluster.command_options import CannotConnect, checked_target
+from tinykraft_cluster.progress import Cause, Progress, Status
 from tinykraft_cluster.samples import WINDOW_MS
 from tinykraft_cluster.values import Position
+from tinykraft_wire.client.security import ClientSecurity
 
 from board_cli.clients.group_watch import INTERVAL_SECONDS, Poll, WatchedGroup, poll_groups
 from board_cli.clients.groups import BrokerSilent, group_positions
@@ -29,26 +32,86 @@ from board_cli.terminal import Terminal, plain_table
 COLUMNS = ("GROUP", "TOPIC", "PARTITION", "COMMITTED-OFFSET", "LOG-END-OFFSET", "LAG", "SECONDS", "MEMBER", "HOST")
 NO_GROUPS = "no group has a partition yet; a new one waits group.initial.rebalance.delay.ms for more members"
 BARS = "▁▂▃▄▅▆▇█"
+_UNDECIDED_POLLS_MAX = 32  # `--json` polls this often at most, while a status awaits evidence.
+_INCOMPLETE_POLLS_MAX = 5
+_DENIALS_SHOWN = 5
+_CAUSES: dict[Cause | None, str] = {
+    Cause.BLOCKED: "a record has waited much longer than the group's commits take",
+    Cause.UNASSIGNED: "records wait in a partition that no member reads",
+    Cause.OPEN_TRANSACTION: "an open transaction holds back the next records",
+    Cause.NO_COMMIT: "an assigned partition has records, but no committed offset",
+    Cause.RECORDS_DELETED: "records were deleted before the group read them",
+    Cause.OFFSET_PAST_END: "the committed offset is past the end of the log",
+    Cause.TOPIC_MISSING: "a topic does not exist, or this user may not describe it",
+    Cause.COMMITS_STOPPED: "a consumer that commits without joining has stopped committing",
+    Cause.OFFSETS_MOVED: "the offsets have moved without members",
+    Cause.COMPACTED: "the topic is compacted, so fewer records may wait than the lag says",
+    Cause.BUSY_MEMBER: "the member is reading the backlog of another partition",
+    Cause.AWAITING_COMMIT: "records wait, and the next commit is not overdue yet",
+    Cause.MEASURING: "more commits are needed to see a trend",
+    Cause.NO_PARTITIONS: "it has neither an assignment nor an offset",
+    Cause.NO_RESPONSE: "a leader or the coordinator does not answer",
+}
 
 
 def run(arguments: argparse.Namespace) -> int:
-    layout, _ = require_running(arguments.data)
     # A program that was written for an earlier release passes only `data`.
     options = vars(arguments)
     group_id, watches, as_json = options.get("group"), options.get("watch"), options.get("json")
+    servers, security = _cluster(arguments)
+    polls = _polls(servers, security, group_id)
     if watches and as_json:
-        asyncio.run(_print_json_lines(_polls(layout.bootstrap_servers, group_id)))
+        asyncio.run(_print_json_lines(polls))
     elif watches:
-        asyncio.run(_watch(_polls(layout.bootstrap_servers, group_id), with_partitions=group_id is not None))
+        asyncio.run(_watch(polls, with_partitions=group_id is not None))
     elif as_json:
-        asyncio.run(_print_json(_polls(layout.bootstrap_servers, group_id)))
+        asyncio.run(_print_json(polls))
+    elif security is None:
+        _print_positions(group_positions(servers, with_seconds=True), group_id)
     else:
-        _print_positions(layout.bootstrap_servers, group_id)
+        _print_positions(asyncio.run(_visible_positions(polls)), group_id=None)  # The polls have only the wanted group.
     return 0
 
 
-def _print_positions(bootstrap_servers: str, group_id: str | None) -> None:
-    positions = group_positions(bootstrap_servers, with_seconds=True)
+def _cluster(arguments: argparse.Namespace) -> tuple[str, ClientSecurity | None]:
+    """Return the bootstrap servers and the settings for TLS and SASL, which are None for the board's own cluster."""
+    servers, command_config = vars(arguments).get("bootstrap_server"), vars(arguments).get("command_config")
+    if servers is None:
+        if command_config is not None:
+            raise CliError("--command-config needs --bootstrap-server HOST:PORT")
+        layout, _ = require_running(arguments.data)
+        return layout.bootstrap_servers, None
+    try:
+        target = checked_target(servers, command_config)
+    except CannotConnect as error:
+        raise CliError(str(error)) from error
+    return target.bootstrap_servers, target.security
+
+
+async def _visible_positions(polls: AsyncGenerator[Poll, None]) -> list[Position]:
+    """Return the positions that can be read, and warn of what is missing."""
+    for _ in range(_INCOMPLETE_POLLS_MAX):
+        poll = await anext(polls)
+        if poll.error:
+            raise BrokerSilent(poll.error)
+        if poll.is_complete:
+            break
+    sys.stderr.writelines(f"board: warning: {warning}\n" for warning in _warnings(poll))
+    return [position for watched in poll.groups for position in watched.group.positions]
+
+
+def _warnings(poll: Poll) -> list[str]:
+    warnings = []
+    if not poll.is_complete:
+        warnings.append(poll.error or "a coordinator does not answer, so groups may be missing")
+    if poll.denied:
+        names = [f"{denial.operation} on {denial.resource} {denial.name}".strip() for denial in poll.denied]
+        more = f", and {len(names) - _DENIALS_SHOWN} more" if len(names) > _DENIALS_SHOWN else ""
+        warnings.append(f"this user lacks {', '.join(names[:_DENIALS_SHOWN])}{more}")
+    return warnings
+
+
+def _print_positions(positions: list[Position], group_id: str | None) -> None:
     if group_id is not None:
         _require_group(group_id, {position.group for position in positions})
         positions = [position for position in positions if position.group == group_id]
@@ -69,10 +132,10 @@ def _require_group(group_id: str, known_ids: set[str]) -> None:
         raise CliError(f"there is no consumer group {group_id!r}; {hint}")
 
 
-async def _polls(bootstrap_servers: str, group_id: str | None) -> AsyncGenerator[Poll, None]:
+async def _polls(bootstrap_servers: str, security: ClientSecurity | None, group_id: str | None) -> AsyncGenerator[Poll, None]:
     """Yield the polls of one group, or of all. Raises CliError if that group does not exist at the first complete poll."""
     is_checked = False
-    async with aclosing(poll_groups(bootstrap_servers)) as polls:
+    async with aclosing(poll_groups(bootstrap_servers, security)) as polls:
         async for poll in polls:
             if group_id is not None and poll.is_complete and not is_checked:
                 _require_group(group_id, {watched.group.group_id for watched in poll.groups})
@@ -97,7 +160,7 @@ async def _watch(polls: AsyncGenerator[Poll, None], *, with_partitions: bool) ->
 def _screen(poll: Poll, *, with_partitions: bool) -> RenderableType:
     table = plain_table("GROUP", "STATUS", "MEMBERS", "IN/S", "OUT/S", "LAG", "RECENT LAG")
     notes = []
-    for watched in poll.groups:
+    for watched in sorted(poll.groups, key=lambda watched: not watched.progress.is_in_trouble):
         group, progress = watched.group, watched.progress
         rates = [None if rate is None else f"{rate:.1f}" for rate in (progress.produced_per_second, progress.consumed_per_second)]
         status = progress.status.replace("_", " ")
@@ -105,9 +168,11 @@ def _screen(poll: Poll, *, with_partitions: bool) -> RenderableType:
         if progress.seconds_left is not None:
             notes.append(f"{group.group_id} will have caught up in about {math.ceil(progress.seconds_left)} s")
         if stuck := progress.stuck_at:
-            notes.append(f"{group.group_id} is stuck at {stuck.topic}-{stuck.partition}, offset {stuck.committed}")
-    if not poll.is_complete:
-        notes.append(poll.error or "a coordinator does not answer, so groups may be missing")
+            notes.append(f"{group.group_id} is stuck at {stuck.topic}-{stuck.partition}, offset {stuck.next_offset}")
+        if progress.cause in _CAUSES:
+            place = f" ({progress.cause_at.topic}-{progress.cause_at.partition})" if progress.cause_at else ""
+            notes.append(f"group {group.group_id}: {_CAUSES[progress.cause]}{place}")
+    notes += _warnings(poll)
     parts: list[RenderableType] = [Text(f"{time.strftime('%H:%M:%S')}  Ctrl-C ends it"), table, *map(Text, notes)]
     if with_partitions and poll.groups:
         parts += ["", _partitions_table(poll.groups[0].group.positions)]
@@ -142,14 +207,21 @@ async def _print_json_lines(polls: AsyncGenerator[Poll, None]) -> None:
 async def _print_json(polls: AsyncGenerator[Poll, None]) -> None:
     """Print one document. Rates need two polls, and only a whole window tells whether a lagging group is stuck."""
     poll = await anext(polls)
-    for _ in range(math.ceil(WINDOW_MS / 1000 / INTERVAL_SECONDS)):
+    for count in range(1, _UNDECIDED_POLLS_MAX + 1):
         poll = await anext(polls)
         if poll.error:
             raise BrokerSilent(poll.error)
         is_lagging = any(watched.progress.lag and watched.progress.status != Status.NO_MEMBERS for watched in poll.groups)
-        if poll.is_complete and not is_lagging:
+        has_window = count * INTERVAL_SECONDS * 1000 >= WINDOW_MS
+        is_settled = poll.is_complete and not is_lagging
+        if (has_window or is_settled) and not any(_awaits_evidence(watched.progress) for watched in poll.groups):
             break
+    sys.stderr.writelines(f"board: warning: {warning}\n" for warning in _warnings(poll))
     Console().out(json.dumps(_as_json(poll), indent=2), highlight=False)
+
+
+def _awaits_evidence(progress: Progress) -> bool:
+    return progress.status == Status.UNKNOWN and progress.cause in (Cause.AWAITING_COMMIT, Cause.MEASURING)
 
 
 def _as_json(poll: Poll) -> dict[str, object]:
@@ -170,6 +242,17 @@ def _group_json(watched: WatchedGroup) -> dict[str, object]:
             "consumed_per_second": progress.consumed_per_second,
             "seconds_left": progress.seconds_left,
             "stuck_at": progress.stuck_at and _position_json(progress.stuck_at),
+            "cause": progress.cause,
+            "cause_at": progress.cause_at and _position_json(progress.cause_at),
+            "commit_seconds": progress.commit_seconds,
+            "waited_seconds": progress.waited_seconds,
+            "stuck_in_seconds": progress.stuck_in_seconds,
+            "deleted_unread": progress.deleted_unread,
+            "missing_topics": progress.missing_topics,
+            "partitions": [
+                {"topic": row.position.topic, "partition": row.position.partition, "status": row.status, "cause": row.cause}
+                for row in progress.partitions
+            ],
         },
     }
 

@@ -6,12 +6,18 @@ stopped, and without a quorum it lists that replica for as long as the outage la
 
 from collections.abc import Iterable
 
-from tinykraft_cluster.values import Cluster, Group, Partition
+from tinykraft_cluster.values import Cluster, Denial, Group, Partition
+
+
+def is_quorum_denied(cluster: Cluster) -> bool:
+    """Return whether the ACLs hide the quorum. Its absence is then no sign of an outage."""
+    return Denial("Describe", "cluster") in cluster.denied
 
 
 def is_isr_known(cluster: Cluster, partition: Partition, *, is_current: bool) -> bool:
     """Return whether the ISR is being kept up to date: the controller and the partition's leader have just responded."""
-    return is_current and cluster.quorum is not None and partition.log_end is not None
+    has_controller = cluster.quorum is not None or is_quorum_denied(cluster)
+    return is_current and has_controller and partition.log_end is not None
 
 
 def count_unconfirmed(cluster: Cluster, partitions: Iterable[Partition], *, is_current: bool) -> int:

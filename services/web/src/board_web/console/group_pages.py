@@ -13,6 +13,7 @@ from tinykraft_cluster.verdicts import Cause, Status
 
 from board_web.console import chart_library, dead_letters, descriptions, snapshots
 from board_web.console.access import readable
+from board_web.console.certainty import is_quorum_denied
 from board_web.console.group_status import trouble_at, trouble_of
 from board_web.console.offsets.recorder import recorded_groups
 from board_web.console.offsets.serializers import HistoryQuery, SeriesOutput
@@ -121,6 +122,7 @@ def show_quorum(request: HttpRequest) -> HttpResponse:
     context = {
         "snapshot": snapshot,
         "quorum": snapshot.cluster.quorum,
+        "is_denied": is_quorum_denied(snapshot.cluster),
         "silent_ids": {node_id for node_id, broker in snapshot.cluster.brokers.items() if not broker.answers},
         "elections": descriptions.elections(snapshot),
     }

@@ -8,6 +8,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import render
 from django.utils.translation import gettext_lazy as _
@@ -53,6 +54,8 @@ class SearchForm(Form):
     def __init__(self, data: QueryDict | None, topic: Topic) -> None:
         super().__init__(data)
         self._topic = topic
+        if settings.CONSOLE_IS_STANDALONE:  # Only the events of a board have a type.
+            del self.fields["type"]
 
     def clean(self) -> None:
         since, before = self.cleaned_data.get("since"), self.cleaned_data.get("before")
@@ -67,7 +70,7 @@ class SearchForm(Form):
 
     def criteria(self) -> Criteria:
         data = self.cleaned_data
-        return Criteria(data["key"], data["type"], data["text"], _ms(data["since"]), _ms(data["before"]))
+        return Criteria(data["key"], data.get("type", ""), data["text"], _ms(data["since"]), _ms(data["before"]))
 
 
 def _ms(time: datetime | None) -> int | None:

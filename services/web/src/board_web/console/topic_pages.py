@@ -7,6 +7,7 @@ from functools import partial
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.conversation import unless_denied
 from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.settings import Setting, partition_bytes, topic_settings
 from tinykraft_cluster.values import Cluster, Partition
@@ -112,8 +113,9 @@ def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None
             indexes_by_leader[partition.leader].append(partition.index)
 
     async def ask(connection: Connection, partitions: list[int]) -> tuple[tuple[Setting, ...], dict[int, int]]:
-        settings = await topic_settings(connection, topic.name)
-        return settings, await partition_bytes(connection, topic.name, partitions)
+        settings = await unless_denied(topic_settings(connection, topic.name))
+        sizes = await unless_denied(partition_bytes(connection, topic.name, partitions))
+        return settings or (), sizes or {}  # What the ACLs deny is empty.
 
     requests = [(leader, partial(ask, partitions=indexes)) for leader, indexes in indexes_by_leader.items()]
     responses = [response for response in ask_each(cluster, requests) if response is not None]
