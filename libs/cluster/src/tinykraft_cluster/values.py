@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 TopicPartition = tuple[str, int]
 CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"  # Types of groups, as Kafka names them.
 WITHOUT_MEMBERS = ("Empty", "Dead")  # The states of a group that has no members.
+# The first two are states of the classic protocol, and the others of KIP-848's.
+REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 METADATA_LAG_MAX = 10  # A healthy follower of the quorum lacks at most this many metadata records, which are in flight.
 
 
@@ -119,6 +121,9 @@ class Position:
     - `seconds_behind`: the age of the first uncommitted record, or None if that record was not read.
     - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
       count as lag.
+    - `acknowledged`: for a share group, whose `committed` is its start offset, the finished records after that. They are no lag.
+    - `log_start`, `last_stable`: those of the partition.
+    - `is_compacted`: the topic is known to be compacted. Its settings are read only if a group without members lags there.
     """
 
     group: str
@@ -130,6 +135,26 @@ class Position:
     host: str | None = None
     seconds_behind: float | None = None
     skipped: int = 0
+    # These describe the log and not the group's place in it, so comparisons ignore them.
+    log_start: int | None = field(default=None, compare=False)
+    last_stable: int | None = field(default=None, compare=False)
+    is_compacted: bool = field(default=False, compare=False)
+    acknowledged: int = 0
+
+    @property
+    def next_offset(self) -> int:
+        """The offset of the record that the group has to finish next. Deleted records and markers are passed over."""
+        return max(self.committed or 0, self.log_start or 0) + self.skipped
+
+    @property
+    def deleted_unread(self) -> int:
+        """The number of offsets between the committed offset and the start of the log. They are part of `lag`."""
+        return 0 if self.committed is None else max(0, (self.log_start or 0) - self.committed)
+
+    @property
+    def past_end(self) -> int:
+        """By how much the committed offset exceeds the log end. A brief excess is normal, because the end is read first."""
+        return 0 if self.committed is None or self.log_end is None else max(0, self.committed - self.log_end)
 
     @property
     def lag(self) -> int | None:
@@ -137,7 +162,9 @@ class Position:
 
         It is never negative, although the group may have committed after the log end was read.
         """
-        return None if self.committed is None or self.log_end is None else max(0, self.log_end - self.committed - self.skipped)
+        if self.committed is None or self.log_end is None:
+            return None
+        return max(0, self.log_end - self.committed - self.skipped - self.acknowledged)
 
 
 def total_lag(positions: Iterable[Position]) -> int | None:
@@ -154,9 +181,10 @@ class Group:
     """A consumer group or share group. `type` is `classic`, `consumer` (KIP-848) or `share` (KIP-932).
 
     - `coordinator`: the id of the broker that coordinates the group.
-    - `positions`: one for each partition that is assigned or has a committed offset. A share group has none.
+    - `positions`: one for each partition that is assigned or has a committed offset.
     - `epoch`: rises with each change of members or subscriptions. It is None for a classic group, because no API reports its
       generation.
+    - `missing_topics`: the topics of its subscriptions and positions that do not exist, or that this client may not describe.
     """
 
     group_id: str
@@ -166,6 +194,7 @@ class Group:
     positions: tuple[Position, ...] = ()
     type: str = CLASSIC
     epoch: int | None = None
+    missing_topics: tuple[str, ...] = ()
 
     @property
     def member_count(self) -> int | None:
@@ -191,6 +220,15 @@ class Transaction:
     partitions: tuple[TopicPartition, ...] = ()
 
 
+@dataclass(frozen=True, order=True)
+class Denial:
+    """A permission that this client lacks, such as `Denial("Read", "topic", "orders")`. The cluster has no name."""
+
+    operation: str
+    resource: str
+    name: str = ""
+
+
 @dataclass(frozen=True)
 class Cluster:
     """One snapshot of a cluster.
@@ -202,6 +240,7 @@ class Cluster:
     - `groups_complete`: False while a coordinator is loading or does not respond. Groups may then be missing.
     - `transactions`: the open transactions, by transactional id.
     - `transactions_complete`: False for the same reasons, and when a coordinator cannot list its transactions or has too many.
+    - `denied`: what the brokers refused. They leave the topics and groups that a client may not describe out of their lists.
     """
 
     cluster_id: str = ""
@@ -213,6 +252,7 @@ class Cluster:
     transactions: Mapping[str, Transaction] = field(default_factory=dict)
     transactions_complete: bool = False
     share_groups: Mapping[str, Group] = field(default_factory=dict)
+    denied: tuple[Denial, ...] = ()
 
     @property
     def alive(self) -> tuple[int, ...]:

@@ -8,6 +8,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import render
 from django.utils.translation import gettext_lazy as _
@@ -22,6 +23,7 @@ from board_web.console.topic_pages import Topic, topics_of
 from board_web.ui.forms import Form, WholeField
 
 TEXT_MAX = 200
+_NEWEST = "newest"
 STEPS_MAX = 50  # The script pauses after this many steps.
 BOUNDS = {
     "records": searching.RECORDS_MAX,
@@ -45,10 +47,15 @@ class SearchForm(Form):
     type = WholeField(label=_("Event type"), required=False, max_length=TEXT_MAX, widget=forms.TextInput({"list": "types"}))
     since = TimeField(_("Written at or after"))
     before = TimeField(_("Written before"))
+    order = forms.ChoiceField(
+        label=_("Begin with"), required=False, choices=[("oldest", _("The oldest record")), (_NEWEST, _("The newest record"))]
+    )
 
     def __init__(self, data: QueryDict | None, topic: Topic) -> None:
         super().__init__(data)
         self._topic = topic
+        if settings.CONSOLE_IS_STANDALONE:  # Only the events of a board have a type.
+            del self.fields["type"]
 
     def clean(self) -> None:
         since, before = self.cleaned_data.get("since"), self.cleaned_data.get("before")
@@ -63,7 +70,7 @@ class SearchForm(Form):
 
     def criteria(self) -> Criteria:
         data = self.cleaned_data
-        return Criteria(data["key"], data["type"], data["text"], _ms(data["since"]), _ms(data["before"]))
+        return Criteria(data["key"], data.get("type", ""), data["text"], _ms(data["since"]), _ms(data["before"]))
 
 
 def _ms(time: datetime | None) -> int | None:
@@ -87,8 +94,9 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     }
     if form.is_valid():
         cursor = form.cleaned_data["cursor"]
-        step = searching.step(cluster, topic_state, form.criteria(), cursor, for_staff=for_staff)
-        passed, total = searching.progress(topic_state, step.cursor)
+        newest_first = form.cleaned_data["order"] == _NEWEST
+        step = searching.step(cluster, topic_state, form.criteria(), cursor, for_staff=for_staff, newest_first=newest_first)
+        passed, total = searching.progress(topic_state, step.cursor, newest_first=newest_first)
         context |= {"step": step, "passed": passed, "total": total, "has_advanced": step.cursor != cursor}
         if not searching.is_finished(topic_state, step.cursor):
             context["next_cursor"] = step.cursor.encode(topic_state)

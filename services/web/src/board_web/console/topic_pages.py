@@ -7,13 +7,18 @@ from functools import partial
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.conversation import unless_denied
+from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.settings import Setting, partition_bytes, topic_settings
-from tinykraft_cluster.values import Cluster, Partition, total_lag
+from tinykraft_cluster.values import Cluster, Partition
+from tinykraft_cluster.verdicts import Cause
 
 from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 from board_web.console.certainty import count_unconfirmed
+from board_web.console.group_status import in_topic, trouble_of
+from board_web.console.offsets.series import recent_samples
 
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
 # If a topic has more partitions, under-replicated ones come first and the rest is left out.
@@ -77,7 +82,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
         "topic": topic_state,
         "rows": [(partition, sizes.get(partition.index), _unconfirmed(snapshot, partition)) for partition in row_partitions],
         "left_out": len(topic_state.partitions) - len(row_partitions),
-        "groups": _lags(cluster, topic),
+        "groups": _readers(snapshot, topic),
         "settings": settings,
     }
     return render(request, "console/topic.html", context)
@@ -87,10 +92,17 @@ def _unconfirmed(snapshot: snapshots.Snapshot, *partitions: Partition) -> int:
     return count_unconfirmed(snapshot.cluster, partitions, is_current=snapshot.is_current)
 
 
-def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
-    """Return each group that consumes the topic, with its lag there."""
-    by_group = {name: [row for row in group.positions if row.topic == topic] for name, group in cluster.groups.items()}
-    return [(name, total_lag(positions)) for name, positions in by_group.items() if positions]
+def _readers(snapshot: snapshots.Snapshot, topic: str) -> list[tuple[str, Progress, int]]:
+    """Return each group that reads the topic, worst first, with its progress there and by how much it is past the end."""
+    samples = recent_samples(snapshot)
+    readers = []
+    for name, group in (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items()):
+        part = in_topic(group, topic)
+        if part.positions:
+            progress = assess(part, samples)
+            past_end = sum(verdict.position.past_end for verdict in progress.partitions if verdict.cause == Cause.OFFSET_PAST_END)
+            readers.append((name, progress, past_end))
+    return sorted(readers, key=lambda reader: -trouble_of(reader[1]))
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:
@@ -101,8 +113,9 @@ def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None
             indexes_by_leader[partition.leader].append(partition.index)
 
     async def ask(connection: Connection, partitions: list[int]) -> tuple[tuple[Setting, ...], dict[int, int]]:
-        settings = await topic_settings(connection, topic.name)
-        return settings, await partition_bytes(connection, topic.name, partitions)
+        settings = await unless_denied(topic_settings(connection, topic.name))
+        sizes = await unless_denied(partition_bytes(connection, topic.name, partitions))
+        return settings or (), sizes or {}  # What the ACLs deny is empty.
 
     requests = [(leader, partial(ask, partitions=indexes)) for leader, indexes in indexes_by_leader.items()]
     responses = [response for response in ask_each(cluster, requests) if response is not None]
