@@ -184,3 +184,12 @@ def test_an_article_that_gets_a_comment_after_it_was_chosen_is_not_pruned(
     monkeypatch.setattr(tasks, "today", lambda: DAY + kept)
     tasks.prune()
     assert len(history.events) == 2 and ":document:article:300" in contents(client, LIVE)
+
+
+def test_a_view_during_the_comparison_does_not_lose_the_repaired_commenter(articles, feed, store, monkeypatch) -> None:
+    late_comment = articles[0].comment(writer_id="10")
+    monkeypatch.setattr(tasks, "is_read", lambda *_: feed.deliver(articles[0].view()) or True)
+    tasks.compare()
+    feed.deliver(late_comment)
+    (stored,) = store.documents("article", ["100"])
+    assert projection.current_counts(stored)[:3] == (1, 2, 1)

@@ -17,6 +17,7 @@ from popular.documents import CountedPart, DailyCount, Document, Total, current_
 
 # Takes an article's id and its thread's version, like `threads.fetch_writers`.
 _FetchWriters = Callable[[str, int], dict[str, str] | None]
+_THREADS_MAX = 100  # One run fetches at most this many threads, because all active ones differ while the worker is stopped.
 
 
 class Rules:
@@ -24,6 +25,7 @@ class Rules:
 
     def __init__(self, zone: ZoneInfo, today: Callable[[], date], fetch_writers: _FetchWriters | None = None) -> None:
         self._fetch_writers = fetch_writers
+        self._fetches_left = _THREADS_MAX
         self._zone, self._today = zone, today  # `today` is called after the requests, so no response is from a later day.
 
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
@@ -61,8 +63,9 @@ class Rules:
         version = thread["comment_version"]
         stored_total = current_of(stored)["totals"].get("comments", Total(version=0, count=0))
         is_complete = stored_total["version"] == version and len(people.comment_writers(stored)) == thread["comment_count"]
-        if is_complete or self._fetch_writers is None:
+        if is_complete or self._fetch_writers is None or self._fetches_left == 0:
             return expected
+        self._fetches_left -= 1
         writers = self._fetch_writers(thread["article_id"], version)
         return expected if writers is None else people.with_comments(expected, writers, version)
 
@@ -99,5 +102,9 @@ class Rules:
         expected = projection.take_content({}, item, self._zone, deleted=False)
         return projection.is_over(expected, projection.first_day(self._today()))
 
-    def change(self, document: Document) -> Change:  # The document together with its scores in the rankings.
+    def change(self, document: Document) -> Change:
+        """Return the document together with its scores in the rankings."""
+        # An event may overtake the repair of one of these two parts, and they must agree all the same.
+        if "entries" in document and "current" in document:
+            document = people.recounted(document)
         return projection.change(document)
