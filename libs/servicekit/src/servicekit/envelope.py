@@ -170,7 +170,7 @@ class Envelope(Generic[Data_co]):
     - `causationid` may have the id of an event that caused this one. `publish` does not set it.
     - `republished` is set if nothing has happened, and the event only restates the current state. It is the time when that
       republish began.
-    - `topic` is where a consumer has read the event. It is not part of the event itself.
+    - `topic`, `partition` and `offset` say where a consumer has read the event. They are not part of the event itself.
     - `traceparent` is the W3C trace context of an event that was published inside a trace.
     """
 
@@ -188,6 +188,8 @@ class Envelope(Generic[Data_co]):
     republished: datetime | None = None
     topic: str | None = field(default=None, compare=False)
     traceparent: str | None = field(default=None, compare=False)
+    partition: int | None = field(default=None, compare=False)
+    offset: int | None = field(default=None, compare=False)
 
 
 def format_time(time: datetime) -> str:
@@ -255,6 +257,11 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
 
     For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults`, or else is empty or now.
     """
+    return Envelope(**_read_attributes(fields, types, lambda: defaults))
+
+
+def _read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
+    """Validate a parsed event, and return the arguments for its `Envelope`. `defaults` is called only for types not in KINDS."""
     event_type = fields.get("type")
     if isinstance(event_type, str) and event_type not in types:
         raise UnknownType(event_type)
@@ -262,7 +269,7 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     _check_attributes(fields, kind)
     if kind is None:
         fallbacks = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
-        fields = {**fallbacks, "data": {}, **defaults, **{name: value for name, value in fields.items() if value is not None}}
+        fields = {**fallbacks, "data": {}, **defaults(), **{name: value for name, value in fields.items() if value is not None}}
     data = fields["data"] if kind is None else _validated_data(kind, fields, fields.get("data"))
     attributes: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     if kind is not None and kind.upcasters:
@@ -270,7 +277,7 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     # Only types in KINDS are republished. Other producers may use this attribute for something else.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
     attributes["traceparent"] = parent if isinstance(parent := fields.get("traceparent"), str) else None
-    return Envelope(**attributes, time=_time(fields["time"]), data=data, republished=republished)
+    return attributes | {"time": _time(fields["time"]), "data": data, "republished": republished}
 
 
 def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:

@@ -6,11 +6,10 @@ document's own key, so a transaction that watches that key notices changed entri
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
 
 from redis import Redis
-from redis.client import Pipeline
 
+from servicekit.consuming._transaction import BufferedTransaction
 from servicekit.consuming.reads import Document
 
 PART = "entries"
@@ -19,23 +18,17 @@ Needs = Callable[[Document], Iterable[str]]
 ROUNDS_MAX = 5  # An entry can lead to another one, which takes a further round trip.
 
 
-def load_needed(client: Redis, documents: Mapping[str, Document | None], needs: Sequence[tuple[str, Needs]]) -> None:
+def load_needed(transaction: BufferedTransaction, documents: Mapping[str, Document], needs: Sequence[tuple[str, Needs]]) -> None:
     """Add the needed entries to the documents, in place. Both arguments identify a document by the key of its hash."""
-    stored = {key: document for key, document in documents.items() if document is not None}
     requested: set[tuple[str, str]] = set()
     for _ in range(ROUNDS_MAX):
-        missing = {(key, name) for key, need in needs if key in stored for name in need(stored[key])} - requested
+        missing = {(key, name) for key, need in needs for name in need(documents[key])} - requested
         if not missing:
             return
         requested |= missing
-        names_by_key: dict[str, list[str]] = {}
+        transaction.load_fields(missing)
         for key, name in missing:
-            names_by_key.setdefault(key, []).append(name)
-        pipe = client.pipeline(transaction=False)
-        for key, names in names_by_key.items():
-            pipe.hmget(key, names)
-        for (key, names), texts in zip(names_by_key.items(), pipe.execute(), strict=True):
-            _add(stored[key], dict(zip(names, texts, strict=True)))
+            _add(documents[key], {name: transaction.hget(key, name)})
     raise ValueError(f"`entry_keys` still names new entries after {ROUNDS_MAX} calls for one event")
 
 
@@ -61,16 +54,14 @@ def _add(document: Document, texts: Mapping[str, str | None]) -> None:
         document.setdefault(PART, {})[name] = entry
 
 
-def write(pipe: Pipeline, key: str, before: Document, after: Document) -> None:
-    """Queue the commands that store the changed entries. Those that were not loaded stay, unless the document is deleted."""
+def write(transaction: BufferedTransaction, key: str, before: Document, after: Document) -> None:
+    """Store the changed entries. Those that were not loaded stay, unless the document is deleted."""
     if not after:
-        pipe.delete(key)
+        transaction.delete(key)
         return
     old, new = before.get(PART, {}), after.get(PART, {})
-    changed: dict[Any, Any] = {
-        name: json.dumps(entry, separators=(",", ":"), sort_keys=True) for name, entry in new.items() if entry != old.get(name)
-    }
-    if changed:
-        pipe.hset(key, mapping=changed)
-    if removed := old.keys() - new.keys():
-        pipe.hdel(key, *removed)
+    for name, entry in new.items():
+        if entry != old.get(name):
+            transaction.hset(key, name, json.dumps(entry, separators=(",", ":"), sort_keys=True))
+    for name in old.keys() - new.keys():
+        transaction.hset(key, name, None)

@@ -1,4 +1,4 @@
-"""Applies the messages of one poll to a projection, in their order.
+"""Applies the messages of one poll to a projection, in the order of each partition.
 
 A record is done when its effect, or its dead letter, is stored together with the new position. A `Step` is a compare-and-set of
 one position, and `store.skip` makes one without an effect. `crash_points.reach` does nothing, except in tests that kill the
@@ -14,7 +14,7 @@ from itertools import groupby
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 
 from servicekit.consuming.assignment import Assignment
-from servicekit.consuming.batches import apply_batch
+from servicekit.consuming.batches import Batch, _apply_in_batches, apply_batch
 from servicekit.consuming.continuity import offsets_of
 from servicekit.consuming.failures import FailedRecords
 from servicekit.consuming.log_ends import is_end
@@ -73,8 +73,7 @@ class RecordProcessor:
             self._process_one(self._failed.take(consumer, partition))
 
     def _process_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
-        applied_count = self._process_batch(messages)
-        for message in messages[applied_count:]:
+        for message in _apply_in_batches(messages, self._process_batch):
             if stop.is_set():
                 return
             # Drop the records after one that waits for a retry. They are fetched again when that one is done.
@@ -83,8 +82,8 @@ class RecordProcessor:
                 self._pass_markers(consumer, message)
                 self._process_one(message)
 
-    def _process_batch(self, messages: Sequence[Message]) -> int:
-        """Apply the leading records in one transaction if the projection supports that, and return how many they were."""
+    def _process_batch(self, messages: Sequence[Message]) -> Batch:
+        """Apply the leading records in one transaction if the projection supports that, and return them."""
         positions = {key: offset for key, offset in self._assignment.positions.items() if not self._failed.is_waiting(key)}
         start_ns = time.time_ns()
         batch = apply_batch(self._projection, messages, positions)
@@ -97,7 +96,7 @@ class RecordProcessor:
                 processed_batch(self._group, batch.envelopes, start_ns)  # Tracing and metrics.
                 self._failed.note_success()
             crash_points.reach("consumer.after-effect-before-commit")
-        return len(batch)
+        return batch
 
     def _pass_markers(self, consumer: Consumer, message: Message) -> None:
         """At the end of a partition, advance the position past transaction markers and aborted records.

@@ -93,6 +93,10 @@ class PositionMoved(Exception):
     """
 
 
+class _BatchRefused(Exception):
+    """A store has not applied a batch, but may succeed with its events one by one. No event is at fault."""
+
+
 class NewerShape(Exception):
     """A newer release has built the projection in a newer format (its shape), so this release must not write to it."""
 

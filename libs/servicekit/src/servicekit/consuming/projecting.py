@@ -3,7 +3,7 @@
 This module does not import the Kafka client, so that processes that only read a projection need not load it.
 """
 
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from django.apps import apps
@@ -12,7 +12,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import Partition, Step
-from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, connect, replace_document
+from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, _Effect, connect, replace_document
+from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
 
 # Returns the document after an event, given the one before it. For a subject's first event it gets an empty document.
@@ -33,7 +34,7 @@ class DocumentProjection:
     - `describe` returns what that update says about the event that caused it, in its field `event`.
     - `entry_keys` is for state that grows, such as a row for each comment. Keep that in the dict `document["entries"]`, beside
       at least one other part, and name here the keys that an event's handler reads or writes. Only those are loaded. The function
-      is called again once they are, so one entry can lead to another.
+      is called again once they are, so one entry can lead to another. Like a handler, it may get an empty document.
     """
 
     shape: int
@@ -69,10 +70,20 @@ class Projecting:
         self._projection = projection
 
     def apply(self, step: Step, envelope: Envelope) -> None:
+        effect = self._effect(step, envelope)
+        assert effect.step is not None and effect.event_ms is not None
+        self.store.apply(effect.step, *effect.aggregate, effect.decide, effect.event_ms, needs=effect.needs)
+
+    def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
+        """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
+        self.store._apply_all(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
+
+    def _effect(self, step: Step, envelope: Envelope) -> _Effect:
         handler = self._projection.handlers[envelope.type]
 
         def decide(document: Document | None) -> Change | None:
-            after = handler(document or {}, envelope)
+            with correlated(envelope.correlationid):
+                after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
         def needs(document: Document) -> Iterable[str]:
@@ -82,9 +93,15 @@ class Projecting:
             step = replace(step, is_restated=True)
         if self._projection.describe is not None:
             step = replace(step, event=self._projection.describe(envelope))
-        self.store.apply(
-            step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000), needs=needs
-        )
+        aggregate = (KINDS[envelope.type].subject, envelope.subject)
+        return _Effect(aggregate, decide, step, int(envelope.time.timestamp() * 1000), needs)
+
+
+def _step_over(envelope: Envelope) -> Step:
+    """Return the step from the event's record to the next one."""
+    if envelope.topic is None or envelope.partition is None or envelope.offset is None:
+        raise ValueError(f"the event {envelope.id} needs a topic, a partition and an offset to be applied in a batch")
+    return Step(envelope.topic, envelope.partition, envelope.offset, envelope.offset + 1)
 
 
 def find_projection() -> DocumentProjection | None:

@@ -21,7 +21,7 @@ from redis.exceptions import LockError
 from tinykraft_wire.client.closing import close_consumer, closing_consumer
 
 from servicekit.consuming import marks
-from servicekit.consuming.batches import apply_batch
+from servicekit.consuming.batches import Batch, _apply_in_batches, apply_batch
 from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Projection, Step
@@ -174,7 +174,7 @@ class Filling:
                 elif time.monotonic() - received_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(unfinished)}")
                 self._keep_lock()
-                for message in messages[self._apply_leading(messages, positions) :]:
+                for message in _apply_in_batches(messages, lambda pending: self._apply_leading(pending, positions)):
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
                     if error is not None and not is_end(message):
                         raise KafkaException(error)
@@ -194,8 +194,8 @@ class Filling:
         finally:
             close_consumer(consumer)
 
-    def _apply_leading(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
-        """Apply the leading records in one transaction if the projection can, and return how many those were."""
+    def _apply_leading(self, messages: Sequence[Message], positions: dict[Partition, int]) -> Batch:
+        """Apply the leading records in one transaction if the projection can, and return them."""
         batch = apply_batch(self._projection, messages, positions)
         positions |= batch.positions
         for message in batch.skipped:
@@ -203,7 +203,7 @@ class Filling:
         self._result.records += len(batch)
         if batch.envelopes:
             self._failed_in_a_row = 0
-        return len(batch)
+        return batch
 
     def _apply_record(self, message: Message, step: Step) -> None:
         """Apply one record, or leave it out if it is unreadable or its effect fails. A record of another type may be a mark."""

@@ -5,14 +5,13 @@ It accepts both modes of CloudEvents: structured (the value is the event) and bi
 
 import re
 from collections.abc import Container
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
 from confluent_kafka import Message
 
 from servicekit.consuming.positions import Partition
-from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, format_time, from_fields, parse_object
+from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, _read_attributes, format_time, parse_object
 
 _PREFIX = "ce_"
 _NUMBER = re.compile("[0-9]{1,18}")
@@ -25,11 +24,15 @@ def open_record(message: Message, types: Container[str]) -> Envelope:
     Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
     key = message.key()
-    defaults = {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}
-    envelope = from_fields(_fields(message, types), types, defaults)
+
+    def defaults() -> dict[str, str]:
+        return {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}
+
+    attributes = _read_attributes(_fields(message, types), types, defaults)
+    envelope: Envelope = Envelope(**attributes, topic=message.topic(), partition=message.partition(), offset=message.offset())
     if envelope.type in KINDS and key != envelope.subject.encode():  # Types with a registered schema are keyed by subject.
         raise BadEvent("subject", f"it is {envelope.subject!r}, the record's key is {key!r}")
-    return replace(envelope, topic=message.topic())
+    return envelope
 
 
 def headers_of(message: Message) -> Headers:

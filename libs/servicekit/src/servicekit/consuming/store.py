@@ -3,7 +3,7 @@
 An aggregate is an object of some `kind`, such as an article, and a position is a partition's next offset. An event changes a
 document, its places (scores) in the indexes and the position in one optimistic transaction (WATCH and MULTI), and only if the
 stored position is the expected one. So two consumers cannot both apply a record, and an emptied or restored Valkey takes its
-positions back along with its documents.
+positions back along with its documents. The events of a batch share one such transaction.
 
 These keys belong to a generation (one copy of the projection), and the key `NAME:live` points to the live one. A rebuild fills a
 new generation, and then switches to it with a single write of that pointer. A generation's shape is the version of its document
@@ -23,22 +23,24 @@ from itertools import islice
 from typing import Any, TypeVar, cast
 
 from redis import Redis, RedisError, WatchError
-from redis.client import Pipeline
 from redis.exceptions import LockError, OutOfMemoryError
 from redis.lock import Lock
 
 from servicekit.consuming import _entries, reads
+from servicekit.consuming._transaction import BufferedTransaction
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
+from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull, _BatchRefused
 from servicekit.consuming.reads import Cutoff, Ranking, ReadResult, Reference
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 2.0
 TRIES_MAX = 20  # How many times a change is tried while other writers keep changing the keys that it watches.
+_BATCH_TRIES_MAX = 2  # A batch watches many keys, so it is more likely to be overtaken again than a single event.
 YIELD_SECONDS = 0.002
 DELETE_BATCH = 500
 # A rebuild that finds Valkey full waits this long between its tries, for the workers to evict documents.
 EVICTION_WAIT_SECONDS = 0.4
+_CANONICAL_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), sort_keys=True)
 Document = reads.Document
 _Method = TypeVar("_Method", bound=Callable[..., Any])
 
@@ -58,6 +60,21 @@ class Change:
 Decide = Callable[[Document | None], Change | None]
 # Builds the update that subscribers get from a document after an event, or returns None to publish nothing.
 Tell = Callable[[Document], Document | None]
+
+
+@dataclass(slots=True)
+class _Effect:
+    """What an event or a merge does to one aggregate, which is (kind, id). A merge has no `step` and no `event_ms`."""
+
+    aggregate: tuple[str, str]
+    decide: Decide
+    step: Step | None = None
+    event_ms: int | None = None
+    needs: _entries.Needs | None = None  # Without it, all entries are loaded, which only works outside a batch.
+
+
+class _Overtaken(DependencyDown):
+    """Other writers have changed a watched key during every try of a transaction."""
 
 
 def replace_document(change: Callable[[Document], Change], before: Document | None, after: Document) -> Change:
@@ -176,6 +193,9 @@ class ProjectionStore:
         parts = ("document", *self._apart)
         return [f"{self._name}:{generation}:{generation.key(part, kind, aggregate_id)}" for part in parts]
 
+    def _address_key(self, generation: Generation, aggregate: tuple[str, str]) -> str:
+        return f"{self._name}:{generation}:{generation.key('event', *aggregate)}"
+
     def _entries_key(self, generation: Generation, kind: str, aggregate_id: str) -> str:
         return f"{self._name}:{generation}:{generation.key(_entries.PART, kind, aggregate_id)}"
 
@@ -236,134 +256,159 @@ class ProjectionStore:
 
         Raises PositionMoved unless `step.expected` is stored, and NewerShape if a newer release has rebuilt the projection.
         """
-        self._transact((kind, aggregate_id), decide, step, event_ms, needs)
+        self._transact([step], [_Effect((kind, aggregate_id), decide, step, event_ms, needs)])
+
+    def _apply_all(self, steps: Sequence[Step], effects: Sequence[_Effect]) -> None:
+        """Do what `apply` does for several events, in one transaction. `steps` has one step for each partition."""
+        try:
+            self._transact(steps, effects, _BATCH_TRIES_MAX)
+        except (_Overtaken, StoreFull) as error:
+            raise _BatchRefused from error
 
     @_waits_for_eviction
     def skip(self, step: Step) -> None:
         """Advance the position without changing a document. It raises the same errors as `apply`."""
-        self._transact(None, None, step, None)
+        self._transact([step], [])
 
     def merge(self, kind: str, aggregate_id: str, decide: Decide) -> Document | None:
         """Change a document without an event, for example from a response of its owning service, and return the result."""
         try:
-            return self._transact((kind, aggregate_id), decide, None, None)
+            return self._transact([], [_Effect((kind, aggregate_id), decide)])[0]
         except (NewerShape, StoreFull):
             # Nothing can be stored now, but the caller can still use the document.
             change = decide(None)
             return change.document if change is not None else None
 
-    def _transact(
-        self,
-        aggregate: tuple[str, str] | None,
-        decide: Decide | None,
-        step: Step | None,
-        event_ms: int | None,
-        needs: _entries.Needs | None = None,
-    ) -> Document | None:
-        """Run `_attempt` until no other writer has changed the watched keys meanwhile, and return the resulting document."""
+    def _transact(self, steps: Sequence[Step], effects: Sequence[_Effect], tries: int = TRIES_MAX) -> list[Document | None]:
+        """Run `_attempt` until no other writer has changed the watched keys meanwhile. Return the document after each effect."""
         with _guarded():
-            for attempt in range(TRIES_MAX):
+            for attempt in range(tries):
                 with self._client.pipeline(transaction=True) as pipe:
                     try:
-                        return self._attempt(pipe, aggregate, decide, step, event_ms, needs=needs)
+                        return self._attempt(BufferedTransaction(self._client, pipe), steps, effects)
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * attempt)
-        raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
+        raise _Overtaken(f"valkey: {tries} transactions in a row were overtaken by others")
 
     def _attempt(
-        self,
-        pipe: "Pipeline",
-        aggregate: tuple[str, str] | None,
-        decide: Decide | None,
-        step: Step | None,
-        event_ms: int | None,
-        *,
-        needs: _entries.Needs | None,
-    ) -> Document | None:
-        """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated.
-
-        `aggregate` is (kind, id), and None for `skip`. `step` is the move of the position, and None for `merge`.
-        """
+        self, transaction: BufferedTransaction, steps: Sequence[Step], effects: Sequence[_Effect]
+    ) -> list[Document | None]:
+        """Read all documents, run the handlers, and write the results with the positions. Raises WatchError to be repeated."""
         generation = self._generation or self._assumed_live
         prefix = f"{self._name}:{generation}"
-        moves = step is not None and not step.is_repeated  # A replayed dead letter leaves the position alone.
-        # A replay or a merge must not watch the position, which changes with each record. The pointer serves as a dummy key.
-        position_key = self._position_key(prefix, (step.topic, step.partition)) if step is not None and moves else self._pointer
-        document_keys = self._document_keys(generation, *aggregate) if aggregate is not None else []
-        kind, aggregate_id = aggregate or ("", "")
-        pipe.watch(self._pointer, position_key, *document_keys)  # type: ignore[no-untyped-call]
-        # While watching, commands return their results at once.
-        replies = cast("list[str | None]", pipe.mget(self._pointer, position_key, f"{prefix}:cutoff:{kind}", *document_keys))
-        pointer, position, cutoff, *texts = replies
-        self._assumed_live = self._parse_pointer(pointer)
-        if self._generation is None and self._assumed_live.shape > self._shape:
+        # A replayed dead letter neither checks nor moves the position.
+        moves = {self._position_key(prefix, (step.topic, step.partition)): step for step in steps if not step.is_repeated}
+        self._load(transaction, generation, moves, effects)
+        self._check_generation(generation, transaction.get(self._pointer))
+        for key, step in moves.items():
+            position = transaction.get(key)
+            if position is None or int(position) != step.expected:
+                raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
+            transaction.set(key, str(step.next))
+        documents = [self._apply_effect(transaction, generation, effect) for effect in effects]
+        transaction.commit()
+        return documents
+
+    def _load(
+        self, transaction: BufferedTransaction, generation: Generation, position_keys: Iterable[str], effects: Sequence[_Effect]
+    ) -> None:
+        """Watch and read all that the effects will need, so that they take no round trips of their own."""
+        aggregates = {effect.aggregate for effect in effects}
+        document_keys = [key for aggregate in aggregates for key in self._document_keys(generation, *aggregate)]
+        replays = [effect for effect in effects if effect.step is not None and effect.step.is_repeated]
+        address_keys = [self._address_key(generation, effect.aggregate) for effect in replays]
+        cutoff_keys = [f"{self._name}:{generation}:cutoff:{kind}" for kind, _ in aggregates]
+        transaction.load(watched=[self._pointer, *position_keys, *document_keys, *address_keys], unwatched=cutoff_keys)
+        if self._has_entries and len(effects) > 1:
+            keys = {aggregate: self._entries_key(generation, *aggregate) for aggregate in aggregates}
+            documents = {key: self._get_document(transaction, generation, aggregate) or {} for aggregate, key in keys.items()}
+            needs = [(keys[effect.aggregate], effect.needs) for effect in effects if effect.needs is not None]
+            _entries.load_needed(transaction, documents, needs)
+
+    def _check_generation(self, generation: Generation, pointer: str | None) -> None:
+        """Raise NewerShape or WatchError if this store follows the live generation, and that is not `generation`."""
+        live = self._assumed_live = self._parse_pointer(pointer)
+        if self._generation is None and live.shape > self._shape:
             raise NewerShape
-        if self._generation is None and self._assumed_live != generation:
+        if self._generation is None and live != generation:
             raise WatchError("the projection was swapped")
-        if step is not None and moves and (position is None or int(position) != step.expected):
-            raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
-        document = self._join(texts) if texts else None
+
+    def _get_document(
+        self, transaction: BufferedTransaction, generation: Generation, aggregate: tuple[str, str]
+    ) -> Document | None:
+        return self._join([transaction.get(key) for key in self._document_keys(generation, *aggregate)])
+
+    def _apply_effect(self, transaction: BufferedTransaction, generation: Generation, effect: _Effect) -> Document | None:
+        """Change one document in the transaction, and return the result."""
+        prefix = f"{self._name}:{generation}"
+        kind, aggregate_id = effect.aggregate
+        step = effect.step
+        document = self._get_document(transaction, generation, effect.aggregate)
         if self._has_entries and document is not None:
             entries_key = self._entries_key(generation, kind, aggregate_id)
-            if needs is None:
+            if effect.needs is None:
                 _entries.load_all(self._client, {entries_key: document})
             else:
-                _entries.load_needed(self._client, {entries_key: document}, [(entries_key, needs)])
+                _entries.load_needed(transaction, {entries_key: document}, [(entries_key, effect.needs)])
+        cutoff = transaction.get(f"{prefix}:cutoff:{kind}")
         is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
         skips_event = is_evicted and step is not None
-        change = decide(document) if decide is not None and not skips_event else None
-        pipe.multi()
+        change = None if skips_event else effect.decide(document)
         if skips_event or (is_evicted and change is not None):
             # A document that a merge brings back is stale too, because it may predate an event that was skipped.
-            pipe.zadd(f"{prefix}:stale:{kind}", {aggregate_id: time.time_ns() // 1000})
-        if change is not None and aggregate is not None:
-            self._write(pipe, generation, aggregate, document or {}, change)
-        if step is not None and moves:
-            pipe.set(position_key, step.next)
-            if event_ms is not None:
-                pipe.set(f"{prefix}:last-event-ms", event_ms)
-        if step is not None and aggregate is not None and (change is not None or document is not None):
+            transaction.zadd(f"{prefix}:stale:{kind}", aggregate_id, time.time_ns() // 1000)
+        if change is not None:
+            self._write(transaction, generation, effect.aggregate, document or {}, change)
+            document = change.document
+        if step is not None and not step.is_repeated and effect.event_ms is not None:
+            transaction.set(f"{prefix}:last-event-ms", str(effect.event_ms))
+        if step is not None and document is not None:
             # Store where in Kafka the aggregate's last event is, even if a merge had already made the event's change. A replayed
             # event is rarely the last, so it does not overwrite a stored address.
-            address = f"{step.topic}:{step.partition}:{step.next - 1}"
-            pipe.set(f"{prefix}:{generation.key('event', *aggregate)}", address, nx=step.is_repeated)
+            address_key = self._address_key(generation, effect.aggregate)
+            if not step.is_repeated or transaction.get(address_key) is None:
+                transaction.set(address_key, f"{step.topic}:{step.partition}:{step.next - 1}")
             if change is not None or not step.is_restated:  # A republished state that changes nothing is no news.
-                self._publish(pipe, step, aggregate_id, change.document if change is not None else document or {})
-        pipe.execute()
-        return change.document if change is not None else document
+                self._publish(transaction, step, aggregate_id, document)
+        return document
 
-    def _publish(self, pipe: "Pipeline", step: Step, aggregate_id: str, document: Document) -> None:
+    def _publish(self, transaction: BufferedTransaction, step: Step, aggregate_id: str, document: Document) -> None:
         update = self._tell(document) if self._tell is not None else None
         if update is not None:
             cause = {} if step.event is None else {"event": dict(step.event)}
-            pipe.publish(f"{self._name}:news", _text({"id": aggregate_id, **update, **cause}))
+            transaction.publish(f"{self._name}:news", _text({"id": aggregate_id, **update, **cause}))
 
     def _write(
-        self, pipe: "Pipeline", generation: Generation, aggregate: tuple[str, str], before: Document, change: Change
+        self,
+        transaction: BufferedTransaction,
+        generation: Generation,
+        aggregate: tuple[str, str],
+        before: Document,
+        change: Change,
     ) -> None:
-        """Queue the commands that store a change. A separately stored part is written only if it has changed."""
+        """Store a change. A separately stored part is written only if it has changed."""
         if self._has_entries:
-            _entries.write(pipe, self._entries_key(generation, *aggregate), before, change.document)
+            _entries.write(transaction, self._entries_key(generation, *aggregate), before, change.document)
             change = Change(self._without_entries(change.document), change.places)
         document_key, *apart_keys = self._document_keys(generation, *aggregate)
         if change.document:
-            pipe.set(document_key, _text({part: value for part, value in change.document.items() if part not in self._apart}))
+            transaction.set(
+                document_key, _text({part: value for part, value in change.document.items() if part not in self._apart})
+            )
         else:
-            pipe.delete(document_key, f"{self._name}:{generation}:{generation.key('event', *aggregate)}")
+            transaction.delete(document_key)
+            transaction.delete(self._address_key(generation, aggregate))
         for part, key in zip(self._apart, apart_keys, strict=True):
             content = change.document.get(part)
             if content is None:
-                pipe.delete(key)
+                transaction.delete(key)
             elif content != before.get(part):
-                pipe.set(key, _text(content))
+                transaction.set(key, _text(content))
         member = _member(aggregate[1])
+        index_prefix = f"{self._name}:{generation}:index"
         for index, score in change.places.items():
-            index_key = f"{self._name}:{generation}:index:{index}"
-            if score is None:
-                pipe.zrem(index_key, member)
-            else:
-                pipe.zadd(index_key, {member: score})
+            transaction.zadd(f"{index_prefix}:{index}", member, score)
 
     @_waits_for_eviction
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
@@ -543,7 +588,7 @@ class ProjectionStore:
 
 def _text(value: Document) -> str:
     """Serialize to canonical JSON, so that a rebuilt projection can be compared with the live one byte by byte."""
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), sort_keys=True)
+    return _CANONICAL_JSON.encode(value)
 
 
 def _member(aggregate_id: str) -> str:
