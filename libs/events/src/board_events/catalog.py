@@ -76,12 +76,17 @@ def _is_time(text: object) -> bool:
     return not isinstance(text, str) or datetime.fromisoformat(text).tzinfo is not None
 
 
+@cache
+def _compiled(pattern: str) -> re.Pattern[str]:
+    return re.compile(pattern)
+
+
 _TYPE_NAMES: dict[type, str] = {str: "string", int: "integer", bool: "boolean", type(None): "null"}
 # For each common keyword, a test of a value against the keyword's argument that never accepts what `jsonschema` would refuse.
 _SHORTCUTS: dict[str, Callable[[Any, Any], object]] = {
     "description": lambda value, text: True,
     "type": lambda value, name: _TYPE_NAMES.get(type(value)) == name,
-    "pattern": lambda value, pattern: type(value) is str and re.fullmatch(pattern, value),
+    "pattern": lambda value, pattern: type(value) is str and _compiled(pattern).fullmatch(value),
     "format": _FORMATS.conforms,
     "minLength": lambda value, length: type(value) is str and len(value) >= length,
     "maxLength": lambda value, length: type(value) is str and len(value) <= length,
@@ -91,7 +96,14 @@ _SHORTCUTS: dict[str, Callable[[Any, Any], object]] = {
 
 
 def _is_surely_valid(value: Any, rules: Any) -> bool:
-    return isinstance(rules, dict) and all(name in _SHORTCUTS and _SHORTCUTS[name](value, rule) for name, rule in rules.items())
+    if not isinstance(rules, dict):
+        return False
+    # This runs for every field of every event, and a loop is faster than `all` with a generator.
+    for name, rule in rules.items():
+        shortcut = _SHORTCUTS.get(name)
+        if shortcut is None or not shortcut(value, rule):
+            return False
+    return True
 
 
 def _properties(validator: Any, properties: dict[str, Any], data: Any, schema: Any) -> Iterator[ValidationError]:
