@@ -284,13 +284,14 @@ def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:
     """Validate all fields, except the data of a type with a schema."""
     for name in (*_TEXTS, *NUMBERS):
         value = fields.get(name)
+        is_valid = (type(value) is int and value >= 1) if name in NUMBERS else (isinstance(value, str) and value != "")
+        if is_valid:
+            continue
         is_optional = name == "causationid" or (kind is None and name not in _REQUIRED_BY_CLOUDEVENTS)
         if value is None and is_optional:
             continue
-        if name in _TEXTS and not (isinstance(value, str) and value):
-            raise BadEvent(name, f"a text is needed, found {value!r}")
-        if name in NUMBERS and (type(value) is not int or value < 1):
-            raise BadEvent(name, f"a whole number from 1 is needed, found {value!r}")
+        needed = "a whole number from 1" if name in NUMBERS else "a text"
+        raise BadEvent(name, f"{needed} is needed, found {value!r}")
     if fields["specversion"] != SPEC_VERSION:
         raise BadEvent("specversion", f"{SPEC_VERSION} is needed, found {fields['specversion']!r}")
     if fields.get("data_base64") is not None:

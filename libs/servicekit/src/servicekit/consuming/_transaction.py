@@ -4,22 +4,30 @@ So each event of a batch finds what the events before it have written, without a
 of each key, in as few commands as possible, because a command costs the client more than it costs the server.
 """
 
+import json
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Any, cast
 
-from redis import Redis
 from redis.client import Pipeline
 
 HashField = tuple[str, str]  # The key of a hash, and the name of a field in it.
+# Valkey has no command that reads from several hashes. This script takes a JSON list of HashFields, and returns one of values.
+_READ_FIELDS = """
+local values = {}
+for index, field in ipairs(cjson.decode(ARGV[1])) do
+    values[index] = redis.call('HGET', field[1], field[2]) or cjson.null
+end
+return cjson.encode(values)
+"""
 
 
 class BufferedTransaction:
     """One attempt at a transaction on `pipe`. The methods that write are named after Valkey's commands."""
 
-    def __init__(self, client: Redis, pipe: Pipeline) -> None:
-        self._client, self._pipe = client, pipe
+    def __init__(self, pipe: Pipeline) -> None:
+        self._pipe = pipe
         # What has been read, with the writes so far. None stands for a missing value.
         self._strings: dict[str, str | None] = {}
         self._hashes: dict[str, dict[str, str | None]] = defaultdict(dict)
@@ -39,18 +47,13 @@ class BufferedTransaction:
         self._strings.update(zip(keys, texts, strict=True))
 
     def load_fields(self, fields: Iterable[HashField]) -> None:
-        """Read these fields for `hget`, in one round trip, or in none if all of them are known."""
-        unknown: dict[str, list[str]] = defaultdict(list)
-        for key, name in fields:
-            if key not in self._deleted_keys and name not in self._hashes[key]:
-                unknown[key].append(name)
+        """Read these fields for `hget`, in one round trip, or in none if all of them are known. Call `load` first."""
+        unknown = [(key, name) for key, name in fields if key not in self._deleted_keys and name not in self._hashes[key]]
         if not unknown:
             return
-        pipe = self._client.pipeline(transaction=False)
-        for key, names in unknown.items():
-            pipe.hmget(key, names)
-        for (key, names), texts in zip(unknown.items(), pipe.execute(), strict=True):
-            self._hashes[key].update(zip(names, texts, strict=True))
+        reply: Any = self._pipe.eval(_READ_FIELDS, 0, json.dumps(unknown, ensure_ascii=False))
+        for (key, name), text in zip(unknown, json.loads(reply), strict=True):
+            self._hashes[key][name] = text
 
     def get(self, key: str) -> str | None:
         return self._strings[key]

@@ -285,7 +285,7 @@ class ProjectionStore:
             for attempt in range(tries):
                 with self._client.pipeline(transaction=True) as pipe:
                     try:
-                        return self._attempt(BufferedTransaction(self._client, pipe), steps, effects)
+                        return self._attempt(BufferedTransaction(pipe), steps, effects)
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * attempt)
@@ -337,7 +337,8 @@ class ProjectionStore:
     def _get_document(
         self, transaction: BufferedTransaction, generation: Generation, aggregate: tuple[str, str]
     ) -> Document | None:
-        return self._join([transaction.get(key) for key in self._document_keys(generation, *aggregate)])
+        texts = [transaction.get(key) for key in self._document_keys(generation, *aggregate)]
+        return self._join(texts) if any(texts) else None
 
     def _apply_effect(self, transaction: BufferedTransaction, generation: Generation, effect: _Effect) -> Document | None:
         """Change one document in the transaction, and return the result."""
@@ -401,9 +402,9 @@ class ProjectionStore:
             transaction.delete(self._address_key(generation, aggregate))
         for part, key in zip(self._apart, apart_keys, strict=True):
             content = change.document.get(part)
-            if content is None:
+            if content is None and transaction.get(key) is not None:
                 transaction.delete(key)
-            elif content != before.get(part):
+            elif content is not None and content != before.get(part):
                 transaction.set(key, _text(content))
         member = _member(aggregate[1])
         index_prefix = f"{self._name}:{generation}:index"
