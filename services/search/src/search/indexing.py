@@ -12,8 +12,9 @@ from servicekit.consuming.positions import Step
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope
 
+from search._batch import BatchEntries
 from search.consumers import group
-from search.entries import Entries, Entry
+from search.entries import ARTICLE, Entry
 from search.positions import IndexPositions
 from search.tables import LIVE, TEXTS, Generation
 
@@ -26,7 +27,7 @@ class Indexing:
 
     def __init__(self, generation: Generation = LIVE) -> None:
         self.store = IndexPositions(generation)
-        self._entries = Entries(generation)
+        self._generation = generation
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         self.apply_all([] if step.is_repeated else [step], [envelope])  # The replay of a failed record moves no offset.
@@ -35,12 +36,15 @@ class Indexing:
         with self.store.writing():
             for step in sorted(steps, key=lambda step: (step.topic, step.partition)):  # A fixed order prevents deadlocks.
                 self.store.take(step)  # Stores the new offset in the same transaction as the entries.
-            self._entries.lock(
-                (int(envelope.data["article_id"]) for envelope in envelopes),
+            keys = [(int(envelope.data["article_id"]), int(envelope.data.get("comment_id", ARTICLE))) for envelope in envelopes]
+            entries = BatchEntries(self._generation)
+            entries.lock(
+                (article_id for article_id, _ in keys),
                 (envelope.data["created_at"] for envelope in envelopes if "created_at" in envelope.data),
             )
+            entries.prefetch(keys)
             for envelope in envelopes:
-                group.handlers[envelope.type](self._entries, envelope)
+                group.handlers[envelope.type](entries, envelope)
 
 
 def make_consumer() -> GroupConsumer:
